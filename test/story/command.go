@@ -53,7 +53,9 @@ type output struct {
 	Delete    string
 	Obstacles []string
 	Commands  []string
-	Breaks    []edge    // of a preview
+	Breaks    []edge   // of a preview
+	Risks     []string // of a preview
+	Order     struct{ Gaps []string }
 	Result    *struct{} // nil unless something was stored
 
 	Done      bool

@@ -19,6 +19,7 @@ const (
 	changesUnderTraffic = "changes under traffic"
 	allowedInFlight     = "allowed exchanges during changes"
 	deniedInFlight      = "denied attempts during changes"
+	namedGaps           = "streams that a printed risk excused"
 	changedVerdicts     = "changed verdicts"
 	checkedVerdicts     = "changed verdicts that met a packet before the next step"
 )

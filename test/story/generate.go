@@ -139,6 +139,7 @@ func (g *generator) conclude(take func(steps ...string)) {
 		return
 	}
 	take("keep-calling", "audit")
+	take(g.only(len(g.hosts) > 1, "login 1", "rewrite split", "rewrite "+g.pick("rename", "swap"))...)
 	for range lastChanges {
 		take(g.pick(append(g.rollback(), "rewrite "+g.pick(rewriteNames...))...))
 	}

@@ -90,10 +90,13 @@ func (p *player) closeDrainingPorts() (reopen func()) {
 // hasNoThirdState is law 11.
 func (k *checker) hasNoThirdState(t *turn) {
 	for _, s := range t.streams {
-		if s.passes {
+		switch {
+		case k.isNamedGap(t, s.path.call):
+			k.counts[namedGaps]++
+		case s.passes:
 			k.counts[allowedInFlight] += s.exchanges
 			k.require(t, "breaks-"+k.kindOf(s.path.call), s.fault == nil, "%v passes before and after, but %v", s, s.fault)
-		} else {
+		default:
 			k.counts[deniedInFlight] += s.exchanges
 			k.require(t, "admits-"+k.kindOf(s.path.call), s.answered == 0,
 				"%v is blocked before and after, but %d of %d attempts passed", s, s.answered, s.exchanges)
@@ -106,6 +109,21 @@ func (k *checker) hasNoThirdState(t *turn) {
 	if len(t.streams) > 0 || t.verb == "audit" {
 		k.nothingIsAccused(t)
 	}
+}
+
+// isNamedGap reports whether the preview of a command has warned that it cannot change an end of a call in one step.
+// That happens where Kubernetes has no safe order of writes, and where a denial moves from one host to another.
+func (k *checker) isNamedGap(t *turn, x call) bool {
+	if t.command == nil || t.command.preview == nil {
+		return false
+	}
+	warnings := t.command.preview.Order.Gaps
+	if before, after := t.before.verdicts[x], t.after.verdicts[x]; before.egress != after.egress && before.ingress != after.ingress {
+		warnings = t.command.preview.Risks
+	}
+	return slices.ContainsFunc(k.running(), func(s *service) bool {
+		return x.touches(s.id) && mentions(strings.Join(warnings, " "), k.spellings(s, "")...)
+	})
 }
 
 // accusations are the kinds of alerts for which no story gives a reason: its containers only use ordinary sockets.

@@ -44,7 +44,9 @@ func (g *generator) rewrite() (steps []string) {
 		steps = append(steps, "stranger "+denied[i].String())
 	}
 
-	steps = append(steps, g.only(g.chance(0.4), "rewrite grow", "rewrite "+g.pick("rename", "swap"))...)
+	callsName := slices.ContainsFunc(sortedCalls(g.observed), call.byName)
+	steps = append(steps, g.only(callsName && g.chance(0.4), "rewrite widen")...)
+	steps = append(steps, g.only(g.chance(0.4), "rewrite "+g.pick("grow", "split"), "rewrite "+g.pick("rename", "swap"))...)
 	for range 1 + g.IntN(3) {
 		steps = append(steps, "rewrite "+g.pick(rewriteNames...))
 	}
@@ -194,7 +196,7 @@ func growPolicies(_ *world, policies []object) []object {
 		o := derive(policies[0], "grown", len(policies))
 		meta := metadataOf(o)
 		o["metadata"] = object{"name": meta["name"], "namespace": meta["namespace"]}
-		o["spec"] = object{"podSelector": object{"matchLabels": object{"app": meta["name"]}}, "ingress": []object{{"ports": tcp(webPort)}}}
+		o["spec"] = object{"podSelector": object{"matchLabels": object{"app": meta["name"]}}, "ingress": []object{{"from": []object{{"podSelector": object{}}}, "ports": tcp(webPort)}}}
 		policies = append(policies, o)
 	}
 	return policies
