@@ -277,7 +277,7 @@ netpol: ## random policies, kernel against evaluator, for BUDGET (10m); SEED=N r
 	BULKHEAD_REQUIRE_ROOT=1 BULKHEAD_BIN=$(BIN) BULKHEAD_BUDGET=$(BUDGET) BULKHEAD_SEED=$(or $(SEED),new) \
 	  go test ./test/netpol -run 'TestEvaluator|TestKernel|TestRandom' -count=1 -timeout 0 -v | grep -vE '^ *(=== |--- PASS)'
 
-stories: ## generated stories against ten laws, for BUDGET (10m); SEED=N is the first seed, and with BUDGET=0 the only one; STORY=FILE plays a file; PLATFORMS=compose,cni (root)
+stories: ## generated stories against their laws, for BUDGET (10m); SEED=N is the first seed, and with BUDGET=0 the only one; STORY=FILE plays a file; PLATFORMS=compose,cni (root)
 	@scripts/need.sh engines
 	@$(MAKE) --no-print-directory -s build
 	@test/kube/programs.sh $(KUBE_BIN)

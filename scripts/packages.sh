@@ -6,8 +6,8 @@ cd "$(dirname "$0")/.."
 # These need container engines or servers, whose packages install services.
 engines='^\./test/(runtime|daytwo)$'
 
-# These drive our programs from outside, so the race detector would see only the test.
-outside='^\./(test|examples|internal/lab|cmd/bulkhead-lab)(/|$)'
+# These run whole programs. The detector covers the concurrent parts of those in their own packages, at less cost.
+outside='^\./(test|examples|internal/lab|cmd)(/|$)'
 
 # tested prints the packages that have tests. Those that take long come first, so that they do not run alone at the end.
 tested() {
