@@ -32,8 +32,8 @@ type NameLimits struct {
 // Names records the (name, address) pairs that one workload received from its resolvers. It reads
 // no clock and is safe for concurrent use.
 //
-// When a limit is reached, new pairs evict the least recently used ones that have no open
-// connection. Eviction starts with the largest pattern, so one wildcard cannot displace the names
+// When a limit is reached, new pairs evict the least recently used ones that no open connection
+// needs. Eviction starts with the largest pattern, so one wildcard cannot displace the names
 // of the others.
 type Names struct {
 	lim NameLimits
@@ -42,7 +42,7 @@ type Names struct {
 	patterns   []string       // the names that policy allows, sorted; "*.domain" or an exact name
 	costs      map[string]int // kernel entries per pair, by pattern; see costLocked
 	pairs      map[namePair]*nameSpan
-	byAddr     map[netip.Addr][]*nameSpan
+	byAddr     map[netip.Addr]*namedAddr
 	lastAnswer map[string][]*nameSpan // the pairs of the latest answer to each query
 	filled     map[string]int         // number of pairs by pattern; the key "" is for names that match none
 	entries    int                    // total number of kernel entries that the pairs need
@@ -70,11 +70,14 @@ type nameSpan struct {
 	namePair
 	ttlEnd  time.Time
 	until   time.Time // the end of the TTL, or later if the address was used after that
-	pattern string
-	aliases []string // CNAME targets in the name's last answer; not persisted
-	query   string   // the query whose latest answer contains the pair; empty once a newer answer omits it
-	lastUse uint64   // Names.clock at the last answer or use
-	used    bool     // had an open connection at the last Sweep
+	pattern string    // the one whose limit the pair counts towards
+	aliases []string  // CNAME targets in the name's last answer; not persisted
+	query   string    // the query whose latest answer contains the pair; empty once a newer answer omits it
+	lastUse uint64    // Names.clock at the last answer or use
+	used    bool      // had an open connection at the last Sweep
+
+	patterns []string // all that match the name
+	position int      // in namedAddr.pairs
 }
 
 // NewNames returns an empty Names.
@@ -84,7 +87,7 @@ func NewNames(lim NameLimits) *Names {
 	return &Names{
 		lim:        lim,
 		pairs:      map[namePair]*nameSpan{},
-		byAddr:     map[netip.Addr][]*nameSpan{},
+		byAddr:     map[netip.Addr]*namedAddr{},
 		lastAnswer: map[string][]*nameSpan{},
 		filled:     map[string]int{},
 	}
@@ -110,10 +113,10 @@ func (n *Names) SetPatterns(patterns []string) {
 			}
 		}
 	}
+	clear(n.byAddr)
 	for _, p := range n.pairs {
 		p.pattern = n.patternLocked(p.name)
-		n.filled[p.pattern]++
-		n.entries += n.costLocked(p.pattern)
+		n.indexLocked(p)
 	}
 	n.trimLocked()
 	n.version++
@@ -201,7 +204,7 @@ func (n *Names) addLocked(k namePair, pattern, query string, ttlEnd time.Time) (
 	n.setQueryLocked(p, query)
 	p.ttlEnd = ordered.Later(p.ttlEnd, ttlEnd)
 	if ttlEnd.After(p.until) {
-		p.until = ttlEnd
+		n.byAddr[p.addr].extend(p, ttlEnd)
 		touched = append(touched, k.addr)
 	}
 	return touched
@@ -210,11 +213,11 @@ func (n *Names) addLocked(k namePair, pattern, query string, ttlEnd time.Time) (
 // Of returns the names of an address, sorted.
 func (n *Names) Of(a netip.Addr) []string {
 	n.mu.Lock()
-	defer n.mu.Unlock()
 	var out []string
-	for _, p := range n.byAddr[a] {
+	for _, p := range n.byAddr[a].all() {
 		out = append(out, p.name)
 	}
+	n.mu.Unlock() // DNS responses must not wait for the sorting
 	slices.Sort(out)
 	return out
 }
@@ -223,10 +226,10 @@ func (n *Names) Of(a netip.Addr) []string {
 // The lists are sorted by name.
 func (n *Names) Lookups(a netip.Addr) (out [][]string) {
 	n.mu.Lock()
-	defer n.mu.Unlock()
-	for _, p := range n.byAddr[a] {
+	for _, p := range n.byAddr[a].all() {
 		out = append(out, append([]string{p.name}, p.aliases...))
 	}
+	n.mu.Unlock()
 	slices.SortFunc(out, slices.Compare)
 	return out
 }
@@ -240,27 +243,29 @@ func (n *Names) Addrs() []netip.Addr {
 
 // Openings returns the entries that allow an address, derived from the name entries that match its
 // names. It also returns the time until which at least one of those names is valid.
+//
+// For the names of [Names.SetPatterns], its cost does not depend on how many names the address has.
 func (n *Names) Openings(a netip.Addr, entries []policy.NameEntry) (out []policy.Entry, until time.Time) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
+	named := n.byAddr[a]
+	if named == nil {
+		return nil, until
+	}
+
 	added := map[portRange]bool{}
-	for _, p := range n.byAddr[a] {
-		for _, e := range entries {
-			if !policy.MatchesName(e.Name, p.name) {
-				continue
-			}
-			until = ordered.Later(until, p.until)
-			span := portRange{e.Protocol, e.Port, e.EndPort}
-			if !added[span] {
-				added[span] = true
-				out = append(out, policy.Entry{
-					Peer:     identity.Single(a),
-					Protocol: e.Protocol,
-					Port:     e.Port,
-					EndPort:  e.EndPort,
-					Rule:     e.Rule,
-				})
-			}
+	for _, e := range entries {
+		m := named.match(e.Name)
+		if _, counted := n.costs[e.Name]; !counted {
+			m = named.search(e.Name)
+		}
+		if m == nil {
+			continue
+		}
+		until = ordered.Later(until, m.until)
+		if span := (portRange{e.Protocol, e.Port, e.EndPort}); !added[span] {
+			added[span] = true
+			out = append(out, policy.Entry{Peer: identity.Single(a), Protocol: e.Protocol, Port: e.Port, EndPort: e.EndPort, Rule: e.Rule})
 		}
 	}
 	return out, until

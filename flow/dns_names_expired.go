@@ -20,7 +20,7 @@ func (n *Names) noteExpiredLocked(p *nameSpan) {
 func (n *Names) Expired(a netip.Addr) string {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if len(n.byAddr[a]) > 0 {
+	if n.byAddr[a] != nil {
 		return ""
 	}
 	return n.expired[a]

@@ -68,7 +68,7 @@ func (n *Names) Use(a netip.Addr, now time.Time) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.clock++
-	for _, p := range n.byAddr[a] {
+	for _, p := range n.byAddr[a].all() {
 		n.useLocked(p, now)
 	}
 }
@@ -82,7 +82,7 @@ func (n *Names) useLocked(p *nameSpan, now time.Time) bool {
 	if now.Before(p.ttlEnd) || p.until.Sub(now) > extension*3/4 { // small extensions are not worth storing
 		return false
 	}
-	p.until = now.Add(extension)
+	n.byAddr[p.addr].extend(p, now.Add(extension))
 	n.version++
 	return true
 }

@@ -76,20 +76,34 @@ func (n *Names) largestLocked() (largest string) {
 	return largest
 }
 
-// evictLocked removes the least recently used pairs of a pattern that have no open connection.
+// evictLocked removes the least recently used pairs of a pattern that no open connection needs. An address in use keeps
+// one name for each of its patterns.
 func (n *Names) evictLocked(pattern string) (evicted []netip.Addr) {
 	if n.filled[pattern] == 0 {
 		return nil
 	}
-	var idle []*nameSpan
+	needed := func(p *nameSpan) bool { return p.used && n.byAddr[p.addr].needs(p) }
+	idle := make([]*nameSpan, 0, n.filled[pattern])
+	uses := make([]uint64, 0, n.filled[pattern]) // numbers are sorted several times faster than the pairs
 	for _, p := range n.pairs {
-		if p.pattern == pattern && !p.used {
+		if p.pattern == pattern && !needed(p) {
 			idle = append(idle, p)
+			uses = append(uses, p.lastUse)
 		}
 	}
-	slices.SortFunc(idle, func(a, b *nameSpan) int { return cmp.Compare(a.lastUse, b.lastUse) })
+	if len(idle) == 0 {
+		return nil
+	}
+
+	slices.Sort(uses)
 	batch := max(1, len(idle)/evictionShare)
-	for _, p := range idle[:min(len(idle), batch)] {
+	idle = slices.DeleteFunc(idle, func(p *nameSpan) bool { return p.lastUse > uses[batch-1] })
+	// A connection counts as a use of all names of its address, so the oldest answer decides among those.
+	slices.SortFunc(idle, func(a, b *nameSpan) int { return cmp.Or(cmp.Compare(a.lastUse, b.lastUse), a.ttlEnd.Compare(b.ttlEnd)) })
+	for _, p := range idle[:batch] {
+		if needed(p) { // the other names of its address were in this batch
+			continue
+		}
 		n.removeLocked(p)
 		n.noteExpiredLocked(p)
 		n.stats.Evicted++
@@ -118,16 +132,28 @@ func (n *Names) trimLocked() {
 func (n *Names) putLocked(k namePair, pattern string) *nameSpan {
 	p := &nameSpan{namePair: k, pattern: pattern}
 	n.pairs[k] = p
-	n.byAddr[k.addr] = append(n.byAddr[k.addr], p)
-	n.filled[pattern]++
-	n.entries += n.costLocked(pattern)
+	n.indexLocked(p)
 	n.version++
 	return p
 }
 
+// indexLocked adds a pair to its address, and counts it towards the limits.
+func (n *Names) indexLocked(p *nameSpan) {
+	if n.byAddr[p.addr] == nil {
+		n.byAddr[p.addr] = &namedAddr{}
+	}
+	p.patterns = n.matchingLocked(p.name)
+	n.byAddr[p.addr].add(p)
+	n.filled[p.pattern]++
+	n.entries += n.costLocked(p.pattern)
+}
+
 func (n *Names) removeLocked(p *nameSpan) {
 	delete(n.pairs, p.namePair)
-	removeSpan(n.byAddr, p.addr, p)
+	n.byAddr[p.addr].remove(p)
+	if len(n.byAddr[p.addr].pairs) == 0 {
+		delete(n.byAddr, p.addr)
+	}
 	removeSpan(n.lastAnswer, p.query, p)
 	n.filled[p.pattern]--
 	if n.filled[p.pattern] == 0 {
@@ -138,7 +164,7 @@ func (n *Names) removeLocked(p *nameSpan) {
 }
 
 // removeSpan removes p from the list under key k, and deletes the key if the list becomes empty.
-func removeSpan[K comparable](index map[K][]*nameSpan, k K, p *nameSpan) {
+func removeSpan(index map[string][]*nameSpan, k string, p *nameSpan) {
 	i := slices.Index(index[k], p)
 	if i < 0 {
 		return

@@ -43,13 +43,13 @@ func (n *Names) Version() uint64 {
 // match no pattern.
 func (n *Names) Known(onlyPolicy bool) []KnownName {
 	n.mu.Lock()
-	defer n.mu.Unlock()
-	out := []KnownName{}
+	out := make([]KnownName, 0, len(n.pairs))
 	for _, p := range n.pairs {
 		if !onlyPolicy || p.pattern != "" {
 			out = append(out, p.known())
 		}
 	}
+	n.mu.Unlock() // DNS responses must not wait for the sorting
 	slices.SortFunc(out, func(a, b KnownName) int { return cmp.Or(cmp.Compare(a.Name, b.Name), a.Addr.Compare(b.Addr)) })
 	return out
 }
@@ -69,7 +69,7 @@ func (n *Names) Restore(list []KnownName, now time.Time) {
 		until := ordered.Earlier(k.Until, now.Add(NameCeiling))
 		p := n.putLocked(namePair{k.Name, k.Addr}, n.patternLocked(k.Name))
 		n.clock++
-		p.until = until
+		n.byAddr[p.addr].extend(p, until)
 		p.ttlEnd = until
 		p.lastUse = n.clock
 		p.used = k.Used
@@ -87,13 +87,13 @@ func (n *Names) Keep(opens func(netip.Addr) bool) []netip.Addr {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	var touched []netip.Addr
-	for a, list := range n.byAddr {
+	for a, named := range n.byAddr {
 		if opens(a) {
 			continue
 		}
 		n.stats.Outside++
 		touched = append(touched, a)
-		for _, p := range slices.Clone(list) {
+		for _, p := range slices.Clone(named.pairs) {
 			n.removeLocked(p)
 		}
 	}
