@@ -24,6 +24,10 @@ type SharedGroup struct {
 	Name    string
 	Version uint64         // is higher for later contents
 	CIDRs   []netip.Prefix // sorted and disjoint
+
+	// Edition changes if the contents change together with a policy. The node cannot replace them for all workloads at once
+	// then, because the new contents are right only with a workload's new rules.
+	Edition uint64
 }
 
 // Contains reports whether the group has an address.
@@ -73,6 +77,12 @@ func (sp *GroupSplit) Next(s *Set, v *identity.View) *GroupSplit {
 		if g.shared == nil || len(g.late) > maxLate {
 			next.version++
 			g = splitMembers(name, next.version, g.members, v)
+			if before := sp.groups[name]; before != nil {
+				g.shared.Edition = before.shared.Edition
+				if !next.sameApartFromGroups(sp) {
+					g.shared.Edition = next.version
+				}
+			}
 		}
 		next.groups[name] = g
 	}
@@ -80,6 +90,14 @@ func (sp *GroupSplit) Next(s *Set, v *identity.View) *GroupSplit {
 		next.reduce()
 	}
 	return &next
+}
+
+// sameApartFromGroups reports whether the policies of two splits differ at most in the groups that they divide.
+func (sp *GroupSplit) sameApartFromGroups(other *GroupSplit) bool {
+	return slices.EqualFunc(sp.set.policies, other.set.policies, func(a, b *compiled) bool {
+		divided := a.Kind == KindAddressGroup && sp.groups[a.Name] != nil && other.groups[a.Name] != nil
+		return a.Policy == b.Policy || a.Key() == b.Key() && (divided || a.Text != "" && a.Text == b.Text)
+	})
 }
 
 // SplitAgain reports whether a group was divided differently since an earlier split of the same policies. The rules of

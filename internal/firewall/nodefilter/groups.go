@@ -13,8 +13,8 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// groups denies the connections between local workloads and large AddressGroups. Each group is in the kernel once, in
-// the newest version that any workload has, and workloads with equal denials share their rules.
+// groups denies the connections between local workloads and large AddressGroups. Each edition of a group is in the kernel once,
+// in the newest version that any workload has, and workloads with equal denials share their rules.
 //
 // The table of a previous daemon is not updated. As with masqueraded clients, it stays beside the new one until it has no
 // workloads left; see formerTable.
@@ -22,7 +22,7 @@ type groups struct {
 	frame   *nft.Table // the parts of the table that never change; see groupFrame
 	users   map[netip.Addr]groupUser
 	denials map[string]*denial    // by their names
-	lists   map[string]*groupList // by the names of the groups
+	lists   map[string]*groupList // by listName
 
 	table    *nft.Table // the table as last written to the kernel; nil if there is none
 	stale    bool       // there are changes that have not been written yet
@@ -42,6 +42,14 @@ type groupUser struct {
 type groupList struct {
 	*policy.SharedGroup
 	sets []cidrSet
+}
+
+// listName identifies the versions of a group that replace each other in the kernel.
+func listName(g *policy.SharedGroup) string {
+	if g.Edition == 0 {
+		return g.Name
+	}
+	return fmt.Sprintf("%s %d", g.Name, g.Edition)
 }
 
 func newGroups(canReject bool) groups {
@@ -88,11 +96,11 @@ func (f *Filter) SharedGroups() (list []*policy.SharedGroup, writes uint64) {
 
 // add registers a denial, and the version of its group if that is the newest.
 func (g *groups) add(name string, d policy.SharedDenial) {
-	if l := g.lists[d.Group.Name]; l == nil || l.Version < d.Group.Version {
-		g.lists[d.Group.Name] = &groupList{d.Group, cidrSets(d.Group)}
+	if l := g.lists[listName(d.Group)]; l == nil || l.Version < d.Group.Version {
+		g.lists[listName(d.Group)] = &groupList{d.Group, cidrSets(d.Group)}
 		g.stale = true
 		for _, other := range g.denials {
-			if other.Group.Name == d.Group.Name {
+			if listName(other.Group) == listName(d.Group) {
 				other.Group = d.Group
 				other.chains = nil
 			}
@@ -140,7 +148,7 @@ func (g *groups) dropUnused() {
 	maps.DeleteFunc(g.denials, func(name string, _ *denial) bool { return addrs[name] == nil })
 	used := map[string]bool{}
 	for _, d := range g.denials {
-		used[d.Group.Name] = true
+		used[listName(d.Group)] = true
 	}
 	maps.DeleteFunc(g.lists, func(name string, _ *groupList) bool { return !used[name] })
 }

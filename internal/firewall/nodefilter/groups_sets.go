@@ -37,7 +37,7 @@ func cidrSets(g *policy.SharedGroup) (out []cidrSet) {
 				continue
 			}
 			kind := cidrKind{s.V6, bits}
-			name := fmt.Sprintf("group%s_%s_%d", s.Digit(), shortHash([]byte(g.Name)), bits)
+			name := fmt.Sprintf("group%s_%s_%d", s.Digit(), shortHash([]byte(listName(g))), bits)
 			out = append(out, cidrSet{&nft.Set{Name: name, Key: nft.Key{s.AddrPart()}, Source: cidrSource{g, kind}}, kind})
 		}
 	}

@@ -51,7 +51,7 @@ type denial struct {
 
 // denialName identifies a denial by everything except the contents of its group.
 func denialName(d *policy.SharedDenial) string {
-	data := fmt.Appendf(nil, "%q %v ", d.Group.Name, d.OnDeny)
+	data := fmt.Appendf(nil, "%q %v ", listName(d.Group), d.OnDeny)
 	for _, entries := range [][]policy.Entry{d.Ports, d.Except, d.Answered} {
 		data = binary.BigEndian.AppendUint32(data, uint32(len(entries)))
 		for _, e := range entries {
@@ -260,7 +260,7 @@ func (g *groups) build(name string) *nft.Table {
 			c := dispatch[dispatchChainName(p.sent(), p.Family)]
 			c.Rules = append(c.Rules, p.dispatch())
 			if needsChains {
-				d.chains = append(d.chains, p.buildChains(g.lists[d.Group.Name].sets)...)
+				d.chains = append(d.chains, p.buildChains(g.lists[listName(d.Group)].sets)...)
 			}
 		}
 		t.Chains = append(t.Chains, d.chains...)
