@@ -18,7 +18,7 @@ import (
 // Apply makes a ruleset active and returns the number of changes, which is zero if nothing was written.
 //
 // A new table takes effect in one transaction, and later changes take several. Connections that are allowed before and
-// after lose no packet, except that one which opens during the change may have to retransmit if there is no guard.
+// after lose no packet.
 //
 // If permissions are revoked, Apply first records the requests that may still get responses and stops new connections in
 // the namespace. It then closes revoked connections, while their resets can still leave, and restricts the guards last.
@@ -26,9 +26,15 @@ import (
 //
 // After an error Apply may be called again. It then reads the active rules first. If the node's filter for DNS queries
 // cannot be written, all other rules still are.
-func (ns *Namespace) Apply(want *Ruleset) (int, error) {
+func (ns *Namespace) Apply(want *Ruleset) (int, error) { return ns.ApplyLearned(want, nil) }
+
+// ApplyLearned is [Namespace.Apply] and [Namespace.Learn] as one change, for a policy with other DNS names. The addresses
+// gain their new permissions before the rules switch, and lose their old ones afterwards.
+func (ns *Namespace) ApplyLearned(want *Ruleset, list []Learned) (int, error) {
 	ns.mu.Lock()
 	defer ns.mu.Unlock()
+	ns.names.Plan(list)
+	defer ns.names.Plan(nil)
 	want = ns.withoutMissingFeatures(want)
 	spec := ruleset.SpecOf(want)
 
@@ -64,12 +70,9 @@ func (ns *Namespace) applyTables(want *Ruleset) (int, error) {
 			return total, err
 		}
 		ns.applied = want
-		ns.namesCurrent = ns.namesCurrent && ruleset.AllowsNames(ruleset.SpecOf(want)) && !ns.dirty
+		ns.namesCurrent = ns.namesCurrent && !ns.dirty
 		n, err := ns.applySteps(want)
 		total += n
-		if err == nil && ruleset.AllowsNames(ruleset.SpecOf(want)) && !ns.namesCurrent {
-			err = ns.refillNames()
-		}
 		if err == nil {
 			if certain {
 				ns.keepVerified(before, want)
@@ -121,7 +124,13 @@ func (ns *Namespace) applySteps(want *Ruleset) (int, error) {
 		}
 	}
 	ns.readSpec(want)
-	for _, step := range ruleset.StepsTo(ns.have, want) {
+	steps, switchAt := ruleset.StepsTo(ns.have, want)
+	for i, step := range steps {
+		if i == switchAt {
+			if err := ns.widenNames(); err != nil {
+				return total, err
+			}
+		}
 		n, err := ns.applyOnce(step)
 		total += n
 		if err != nil {
@@ -129,6 +138,11 @@ func (ns *Namespace) applySteps(want *Ruleset) (int, error) {
 		}
 		ns.have = ns.asLoaded(step)
 		ns.dirty = false
+		if i == switchAt {
+			if err := ns.narrowNames(); err != nil {
+				return total, err
+			}
+		}
 	}
 	return total, nil
 }
@@ -157,7 +171,7 @@ func (ns *Namespace) applyOnce(want *Ruleset) (int, error) {
 	case ruleset.Loosens(ns.have, want):
 		err = ns.commitAll(guards.More, guards.Rules, rules.More, rules.Rules, rules.Less, guards.Less)
 		if err == nil && revokes {
-			err = ns.revoke(ruleset.SpecOf(want), want.Tables, revocation)
+			err = ns.revoke(want.Tables, revocation)
 		}
 	case revokes:
 		err = ns.tighten(want, rules.Combined(), guards, revocation)
@@ -188,13 +202,14 @@ func (ns *Namespace) tighten(want *Ruleset, rules, guards ruleset.Phases, revoca
 	if err != nil {
 		return err
 	}
-	// Without a guard, the new rules in the namespace would drop the resets of revoked connections.
-	if !ruleset.IsGuarded(spec) {
-		if _, err := ns.cut(context.Background(), spec, revocation); err != nil {
-			return err
-		}
+	if err := ns.cutUnguarded(revocation); err != nil {
+		return err
 	}
-	if err := ns.commitSeeded(rules.Rules, seeds, rules.Less); err != nil {
+	cover, uncover, err := ns.coverListeners(ingress, restricting)
+	if err != nil {
+		return err
+	}
+	if err := ns.commitSeeded(slices.Concat(rules.Rules, cover), seeds, rules.Less); err != nil {
 		return err
 	}
 
@@ -203,10 +218,10 @@ func (ns *Namespace) tighten(want *Ruleset, rules, guards ruleset.Phases, revoca
 	if seeds, err = ns.seeds(spec, ingress, restricting); err != nil {
 		return err
 	}
-	if err := ns.commitSeeded(nil, seeds, nil); err != nil {
+	if err := ns.commitSeeded(uncover, seeds, nil); err != nil {
 		return err
 	}
-	if err := ns.revoke(spec, want.Tables[:1], revocation); err != nil {
+	if err := ns.revoke(want.Tables[:1], revocation); err != nil {
 		return err
 	}
 
@@ -216,11 +231,22 @@ func (ns *Namespace) tighten(want *Ruleset, rules, guards ruleset.Phases, revoca
 	if err := ns.commitSeeded(guards.Rules, seeds, append(guards.Less, restore...)); err != nil {
 		return err
 	}
-	return ns.deleteRevokedRecords(want.Tables[1:], spec, revocation)
+	return ns.deleteRevokedRecords(want.Tables[1:], ruleset.SpecOf(ns.applied), revocation)
 }
 
-// revoke closes or blocks revoked connections and deletes their records from the reply sets.
-func (ns *Namespace) revoke(spec Spec, tables []*Table, revocation ruleset.Revocation) error {
+// cutUnguarded closes the revoked connections of a workload without a guard. That precedes the restriction of its rules,
+// which would drop the resets.
+func (ns *Namespace) cutUnguarded(revocation ruleset.Revocation) (err error) {
+	if spec := ruleset.SpecOf(ns.applied); !ruleset.IsGuarded(spec) {
+		_, err = ns.cut(context.Background(), spec, revocation)
+	}
+	return err
+}
+
+// revoke closes or blocks revoked connections and deletes their records from the reply sets. In every step of a change,
+// the state at its end decides which those are.
+func (ns *Namespace) revoke(tables []*Table, revocation ruleset.Revocation) error {
+	spec := ruleset.SpecOf(ns.applied)
 	if _, err := ns.cut(context.Background(), spec, revocation); err != nil {
 		return err
 	}

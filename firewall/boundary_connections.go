@@ -60,7 +60,6 @@ func (ns *Namespace) addTranslated(spec Spec, sockets *sockdiag.Sockets) {
 			if f.Forward.Protocol == unix.IPPROTO_TCP && translated && ruleset.OwnsAddr(spec, local.Addr()) {
 				remote := addrPort(f.Forward.SrcIP, f.Forward.SrcPort)
 				sockets.Open = append(sockets.Open, sockdiag.Socket{Local: local, Remote: remote})
-				sockets.Listening[local.Port()] = true
 			}
 		}
 	}

@@ -2,6 +2,7 @@ package firewall
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"net/netip"
@@ -9,6 +10,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"golang.org/x/sys/unix"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/kerneltest"
@@ -234,8 +237,24 @@ func TestChangeKeepsNewConnections(t *testing.T) {
 					if !exchange(c, []byte("hello"), kerneltest.Patience(true)) {
 						t.Fatalf("round %d: the connection to %v gets no response", round, c.RemoteAddr())
 					}
+					if n := retransmissions(t, c); n > 0 {
+						t.Errorf("round %d: the connection to %v has sent %d segments again", round, c.RemoteAddr(), n)
+					}
 				}
 			}
 		})
 	}
+}
+
+func retransmissions(t *testing.T, c net.Conn) uint32 {
+	raw, err := c.(*net.TCPConn).SyscallConn()
+	if err != nil {
+		t.Fatal(err)
+	}
+	var info *unix.TCPInfo
+	controlErr := raw.Control(func(fd uintptr) { info, err = unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO) })
+	if err = errors.Join(err, controlErr); err != nil {
+		t.Fatal(err)
+	}
+	return info.Total_retrans
 }

@@ -67,24 +67,15 @@ func (ns *Namespace) Learn(list []Learned) error {
 		return err
 	}
 	defer ns.syncStandby()
-	c := ns.names.Update(list, time.Now())
 	if !allowsNames || ns.dirty {
+		ns.names.Update(list, time.Now())
 		ns.namesCurrent = false
 		return nil // the next Apply writes them
 	}
-	if !ns.namesCurrent {
-		return ns.refillNames()
-	}
-	err := ns.changeNames(c)
-	if errors.Is(err, unix.ENOENT) || errors.Is(err, unix.ENFILE) || nft.Retry(err) {
-		// An element expired early, the set has no room for both old and new elements, or the kernel's reply was lost.
-		return ns.refillNames()
-	}
-	if err != nil {
-		ns.dirty = true
-		ns.namesCurrent = false
-	}
-	return err
+
+	ns.names.Plan(list)
+	defer ns.names.Plan(nil)
+	return errors.Join(ns.widenNames(), ns.narrowNames())
 }
 
 // Learned returns the addresses that Learn has allowed, sorted.
@@ -94,9 +85,9 @@ func (ns *Namespace) Learned() []netip.Addr {
 	return ns.names.Addrs()
 }
 
-// nameTables returns the active tables that have sets for addresses learned from DNS.
-func (ns *Namespace) nameTables() (guards, inside []*Table) {
-	for _, t := range ns.have.Tables {
+// nameTables returns the tables that have sets for addresses learned from DNS.
+func nameTables(rs *Ruleset) (guards, inside []*Table) {
+	for _, t := range rs.Tables {
 		if t.Set(ruleset.NamesSet4) == nil {
 			continue
 		}
@@ -109,43 +100,78 @@ func (ns *Namespace) nameTables() (guards, inside []*Table) {
 	return guards, inside
 }
 
-// changeNames writes changes of the DNS name sets. The guards are extended first and restricted last, so that the resets
-// of revoked connections can leave.
-func (ns *Namespace) changeNames(c dnsgate.Changes) error {
-	guards, inside := ns.nameTables()
-	err := ns.commitAll(dnsgate.InTables(guards, c.More), dnsgate.InTables(inside, c.More), dnsgate.InTables(inside, c.Less))
-	if err != nil {
-		return err
+// widenNames gives the addresses of the planned change their new permissions, in addition to their old ones.
+func (ns *Namespace) widenNames() error {
+	c := ns.names.Widen(time.Now())
+	guards, inside := nameTables(ns.have)
+	if ns.namesCurrent {
+		return ns.wroteNames(ns.commitAll(dnsgate.InTables(guards, c.More), dnsgate.InTables(inside, c.More),
+			dnsgate.InTables(inside, c.Less), dnsgate.InTables(guards, c.Less)))
 	}
-	spec := ruleset.SpecOf(ns.applied)
-	revokes := c.Shrinks && spec.Mode == policy.Enforce
-	if revokes {
-		if err := ns.revoke(spec, inside, ruleset.Revocation{All: true}); err != nil {
+	if len(inside) > 0 {
+		// The contents of the sets are unknown, so there may be no room. narrowNames replaces them in any case.
+		guards, inside = nameTables(ns.asLoaded(ns.applied))
+		_ = ns.commitAll(ns.names.Fill(guards, false), ns.names.Fill(inside, false))
+	}
+	return nil
+}
+
+// narrowNames completes the planned change: it revokes the old permissions, and closes the connections that needed them.
+func (ns *Namespace) narrowNames() error {
+	c := ns.names.Narrow(time.Now())
+	if !ruleset.AllowsNames(ruleset.SpecOf(ns.applied)) || ns.dirty {
+		ns.namesCurrent = false
+		return nil
+	}
+	if ns.namesCurrent {
+		err := ns.wroteNames(ns.restrictNames(c.Shrinks, func(tables []*Table) error {
+			return ns.commitAll(dnsgate.InTables(tables, c.More), dnsgate.InTables(tables, c.Less))
+		}))
+		if err != nil || ns.namesCurrent {
 			return err
 		}
 	}
-	if err := ns.commit(dnsgate.InTables(guards, c.Less)); err != nil {
-		return err
-	}
-	if !revokes {
-		return nil
-	}
-	return ns.deleteRevokedRecords(guards, spec, ruleset.Revocation{All: true})
+
+	err := ns.restrictNames(true, func(tables []*Table) error { return ns.commit(ns.names.Fill(tables, true)) })
+	ns.namesCurrent = err == nil
+	ns.dirty = err != nil
+	return err
 }
 
-// refillNames replaces the contents of the DNS name sets, in one transaction per network namespace.
-func (ns *Namespace) refillNames() error {
-	guards, inside := ns.nameTables()
-	err := ns.commitAll(ns.names.Fill(guards, true), ns.names.Fill(inside, true))
+// wroteNames records the result of a change to the DNS name sets. It returns nil if replacing their contents can repair it.
+func (ns *Namespace) wroteNames(err error) error {
 	ns.namesCurrent = err == nil
-	if err != nil {
-		ns.dirty = true
+	// An element may have expired early, a set may lack room for both old and new elements, or the reply may be lost.
+	if err == nil || errors.Is(err, unix.ENOENT) || errors.Is(err, unix.ENFILE) || nft.Retry(err) {
+		return nil
+	}
+	ns.dirty = true
+	return err
+}
+
+// restrictNames calls write for the tables in the namespace and then for the guards, so that the resets of revoked
+// connections can leave in between.
+func (ns *Namespace) restrictNames(revokes bool, write func([]*Table) error) error {
+	guards, inside := nameTables(ns.have)
+	spec := ruleset.SpecOf(ns.applied)
+	if !revokes || spec.Mode != policy.Enforce {
+		return errors.Join(write(inside), write(guards))
+	}
+
+	all := ruleset.Revocation{All: true}
+	if err := ns.cutUnguarded(all); err != nil {
 		return err
 	}
-	if spec := ruleset.SpecOf(ns.applied); spec.Mode == policy.Enforce {
-		return ns.revoke(spec, ns.asLoaded(ns.applied).Tables, ruleset.Revocation{All: true})
+	if err := write(inside); err != nil {
+		return err
 	}
-	return nil
+	if err := ns.revoke(inside, all); err != nil {
+		return err
+	}
+	if err := write(guards); err != nil {
+		return err
+	}
+	return ns.deleteRevokedRecords(guards, spec, all)
 }
 
 // withNames returns the list of changes, followed by changes that fill each DNS name set that the list creates.

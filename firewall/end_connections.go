@@ -19,9 +19,7 @@ import (
 // local program ECONNABORTED. Apply does this itself when it revokes permissions. Nothing is closed in learn and alert
 // mode.
 //
-// A socket does not show which side opened its connection. A connection whose local port has a listener therefore counts
-// as ingress, and any other as egress. That guess is wrong if a listener was opened or closed after the connection began,
-// so a connection is also kept if the opposite direction explicitly allows it.
+// If it is unknown which end opened a connection, it is closed only if both directions deny it.
 func (ns *Namespace) Cut(ctx context.Context, spec Spec) (int, error) {
 	ns.mu.Lock()
 	defer ns.mu.Unlock()
@@ -45,7 +43,7 @@ func (ns *Namespace) cut(ctx context.Context, spec Spec, revocation ruleset.Revo
 		return 0, err
 	}
 	defer d.Close()
-	sockets, err := d.TCP()
+	sockets, err := ns.socketsThrough(d)
 	if err != nil {
 		return 0, err
 	}
@@ -54,7 +52,7 @@ func (ns *Namespace) cut(ctx context.Context, spec Spec, revocation ruleset.Revo
 		return 0, nil
 	}
 	ended, err := ns.destroy(ctx, d, ns.revoked(spec, sockets))
-	ns.reportEnded(ended, sockets.Listening)
+	ns.reportEnded(ended)
 	return len(ended), err
 }
 
@@ -62,11 +60,10 @@ func (ns *Namespace) cut(ctx context.Context, spec Spec, revocation ruleset.Revo
 func (ns *Namespace) revoked(spec Spec, sockets sockdiag.Sockets) []sockdiag.Socket {
 	permissions := ns.permissions(spec)
 	allowed := func(s sockdiag.Socket) bool {
-		listening := sockets.Listening[s.Local.Port()]
-		if permissions.AllowSocket(s, listening) {
+		if permissions.AllowSocket(s) {
 			return true
 		}
-		portUnknown := listening && spec.Redirected
+		portUnknown := s.Origin != sockdiag.Dialed && spec.Redirected
 		return portUnknown && permissions.Ingress.AllowsPeer(s.Remote.Addr())
 	}
 	return ns.crossingBoundary(spec, slices.DeleteFunc(sockets.Open, allowed))
@@ -92,7 +89,7 @@ func (ns *Namespace) block(spec Spec, tables []*Table, revocation ruleset.Revoca
 	for _, s := range ns.revoked(spec, sockets) {
 		k := ruleset.Access{Peer: s.Remote.Addr(), Proto: identity.TCP, Port: s.Local.Port()}
 		set := own.Set(ruleset.Family{V6: k.Peer.Is6()}.AcceptedSet())
-		if set != nil && sockets.Listening[k.Port] {
+		if set != nil && s.Origin != sockdiag.Dialed {
 			elements[set] = append(elements[set], k.Element())
 		}
 	}
@@ -104,19 +101,6 @@ func (ns *Namespace) block(spec Spec, tables []*Table, revocation ruleset.Revoca
 	return ns.commit(changes)
 }
 
-// sockets lists the TCP sockets of the namespace.
-func (ns *Namespace) sockets() (sockdiag.Sockets, error) {
-	if ns.features.noDiag {
-		return sockdiag.TCPFromProc(ns.file)
-	}
-	d, err := sockdiag.Open(ns.file, ns.path)
-	if err != nil {
-		return sockdiag.Sockets{}, err
-	}
-	defer d.Close()
-	return d.TCP()
-}
-
 // OnEnded sets the function that receives a record for the connections that Apply and Cut end. Connections that differ
 // only in the client's port share a record. f must not call the Namespace.
 func (ns *Namespace) OnEnded(f func(flow.Record)) {
@@ -126,7 +110,7 @@ func (ns *Namespace) OnEnded(f func(flow.Record)) {
 }
 
 // reportEnded reports sockets that were destroyed.
-func (ns *Namespace) reportEnded(ended []sockdiag.Socket, listening map[uint16]bool) {
+func (ns *Namespace) reportEnded(ended []sockdiag.Socket) {
 	if ns.onEnded == nil {
 		return
 	}
@@ -135,7 +119,7 @@ func (ns *Namespace) reportEnded(ended []sockdiag.Socket, listening map[uint16]b
 		dir := policy.Egress
 		client := s.Local
 		server := s.Remote
-		if listening[s.Local.Port()] {
+		if s.Origin != sockdiag.Dialed {
 			dir = policy.Ingress
 			client = s.Remote
 			server = s.Local
@@ -161,51 +145,46 @@ func (ns *Namespace) reportEnded(ended []sockdiag.Socket, listening map[uint16]b
 // OnEnded function; the caller must record them.
 func (ns *Namespace) EndConnections(ctx context.Context, match func(local, remote netip.AddrPort) bool) error {
 	return ns.locked(func() error {
-		_, _, err := ns.endMatching(ctx, func(s sockdiag.Socket, _ bool) bool { return match(s.Local, s.Remote) })
+		_, err := ns.endMatching(ctx, func(s sockdiag.Socket) bool { return match(s.Local, s.Remote) })
 		return err
 	})
 }
 
 // EndDenied closes and reports the TCP connections that a filter outside the namespace denies. As for [Namespace.Cut],
-// a connection whose local port has a listener counts as ingress. port is the server's.
+// both directions must deny a connection of unknown origin. port is the server's.
 func (ns *Namespace) EndDenied(ctx context.Context, denies func(d policy.Direction, peer netip.Addr, port uint16) bool) error {
 	return ns.locked(func() error {
-		ended, listening, err := ns.endMatching(ctx, func(s sockdiag.Socket, listens bool) bool {
-			if listens {
-				return denies(policy.Ingress, s.Remote.Addr(), s.Local.Port())
-			}
-			return denies(policy.Egress, s.Remote.Addr(), s.Remote.Port())
+		ended, err := ns.endMatching(ctx, func(s sockdiag.Socket) bool {
+			mayComeIn := s.Origin != sockdiag.Dialed && !denies(policy.Ingress, s.Remote.Addr(), s.Local.Port())
+			mayGoOut := s.Origin != sockdiag.Accepted && !denies(policy.Egress, s.Remote.Addr(), s.Remote.Port())
+			return !mayComeIn && !mayGoOut
 		})
-		ns.reportEnded(ended, listening)
+		ns.reportEnded(ended)
 		return err
 	})
 }
 
-// socketMatcher selects connections. listens is true if the local port has a listener.
-type socketMatcher func(s sockdiag.Socket, listens bool) bool
-
-// endMatching closes the matching TCP connections, and returns them with the ports that have a listener.
-func (ns *Namespace) endMatching(ctx context.Context, match socketMatcher) ([]sockdiag.Socket, map[uint16]bool, error) {
+// endMatching closes the matching TCP connections, and returns them.
+func (ns *Namespace) endMatching(ctx context.Context, match func(sockdiag.Socket) bool) ([]sockdiag.Socket, error) {
 	if ns.features.noCut {
-		return nil, nil, nil
+		return nil, nil
 	}
 	d, err := sockdiag.Open(ns.file, ns.path)
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	defer d.Close()
-	sockets, err := d.TCP()
+	sockets, err := ns.socketsThrough(d)
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	var matching []sockdiag.Socket
 	for _, s := range sockets.Open {
-		if match(s, sockets.Listening[s.Local.Port()]) {
+		if match(s) {
 			matching = append(matching, s)
 		}
 	}
-	ended, err := ns.destroy(ctx, d, matching)
-	return ended, sockets.Listening, err
+	return ns.destroy(ctx, d, matching)
 }
 
 // destroy closes the listed sockets and returns those that it closed, even after an error.

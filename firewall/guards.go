@@ -46,6 +46,9 @@ type guardChange struct {
 	done chan error
 }
 
+// errCommitNext makes the caller that waits for a change commit the next transaction.
+var errCommitNext = errors.New("commit the waiting changes")
+
 // newGuards takes ownership of s, which is a socket in the namespace node.
 func newGuards(s *nft.Socket, node *os.File) (*Guards, error) {
 	g := &Guards{sock: s, inUse: map[string]bool{}}
@@ -91,7 +94,7 @@ func (g *Guards) foreignWrites() (uint32, error) {
 }
 
 // commit applies a batch in one transaction with those that arrive concurrently. The first caller commits all of them
-// while the others wait.
+// while the others wait. It leaves the next transaction to another caller, so that busy workloads cannot keep it.
 func (g *Guards) commit(b *nft.Batch) error {
 	change := &guardChange{b, make(chan error, 1)}
 	g.mu.Lock()
@@ -105,18 +108,23 @@ func (g *Guards) commit(b *nft.Batch) error {
 	g.waiting = append(g.waiting, change)
 	if g.busy {
 		g.mu.Unlock()
-		return <-change.done
-	}
-	g.busy = true
-	for len(g.waiting) > 0 {
-		g.awaitMoreLocked()
-		all := g.waiting
-		g.waiting = nil
-		g.mu.Unlock()
-		g.commitMerged(all)
+		if err := <-change.done; !errors.Is(err, errCommitNext) {
+			return err
+		}
 		g.mu.Lock()
 	}
-	g.busy = false
+
+	g.busy = true
+	g.awaitMoreLocked()
+	all := g.waiting
+	g.waiting = nil
+	g.mu.Unlock()
+	g.commitMerged(all)
+
+	g.mu.Lock()
+	if g.busy = len(g.waiting) > 0; g.busy {
+		g.waiting[0].done <- errCommitNext
+	}
 	g.mu.Unlock()
 	return <-change.done
 }

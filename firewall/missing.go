@@ -16,8 +16,8 @@ func (ns *Namespace) Missing() []string { return ns.missing }
 // findMissing compares the expected tables with those that were just read.
 func (ns *Namespace) findMissing(expected *Ruleset) (missing []string) {
 	for _, t := range ns.asLoaded(expected).Tables {
-		if strings.HasSuffix(t.Name, ruleset.QuerySuffix) {
-			continue // its policy may be newer than the previous daemon's rules
+		if strings.HasSuffix(t.Name, ruleset.QuerySuffix) || len(t.Chains) == 1 && t.Chain(ruleset.LinkLocalChain) != nil {
+			continue // it depends on policy and modes, which may be newer than the previous daemon's rules
 		}
 		if ruleset.FindTable(ns.have, t) == nil && !ns.standby.covers(t) && !ns.inOtherFamily(t) {
 			missing = append(missing, t.Family.String()+" "+t.Name)

@@ -30,7 +30,7 @@ type Config struct {
 	Socket     *os.File    // a previous daemon's socket from [Namespace.Hold], or nil
 	Want       *Ruleset    // the ruleset that will be applied first, or nil if unknown
 	// Left is the digest that [Namespace.Left] returned when the previous daemon stopped, or empty. It is trusted only
-	// if Socket is set, because otherwise the tables had no owner and could have been changed.
+	// if Socket is set, so that the tables had an owner, and if the namespace has had no transaction since.
 	Left string
 	// Untouched means that nothing has written to the node's ruleset since the previous daemon stopped.
 	Untouched bool
@@ -110,7 +110,6 @@ func (ns *Namespace) open(cfg Config) (err error) {
 	if ns.workloadSock, ns.kept, err = insideSocket(cfg.Socket, ns.file, cfg.NetNS); err != nil {
 		return err
 	}
-	ns.pendingRevocation = !ns.kept || cfg.Left == ""
 	if ns.nodeSock, err = nft.OpenSocket(ns.node, cmp.Or(cfg.Node, "the node's namespace")); err != nil {
 		return err
 	}
@@ -124,9 +123,8 @@ func (ns *Namespace) open(cfg Config) (err error) {
 		ns.nodeSock.CommitThrough(cfg.Guards.sock, cfg.Guards.commit)
 		ns.guards = cfg.Guards
 	}
-	if cfg.Want != nil && cfg.Left != "" && cfg.Left == ns.digest(ns.asLoaded(cfg.Want)) {
-		ns.trusted[InWorkload] = ns.kept && ns.features.tableFlags&nft.TableOwner != 0
-		ns.trusted[AtNode] = cfg.Untouched
+	if err := ns.trustLeft(cfg); err != nil {
+		return err
 	}
 	defer func() { ns.trusted = [2]bool{} }() // later reads must not rely on the digest
 	if err := ns.openNodeQueries(cfg); err != nil {

@@ -134,7 +134,8 @@ func acceptedKeys(spec Spec, sockets sockdiag.Sockets, selected func(sockdiag.So
 	for _, s := range sockets.Open {
 		peer := s.Remote.Addr()
 		port := s.Local.Port()
-		if !selected(s) || !sockets.Listening[port] || !ingress.AllowsWidely(ruleset.Access{Peer: peer, Proto: identity.TCP, Port: port}) {
+		request := ruleset.Access{Peer: peer, Proto: identity.TCP, Port: port}
+		if !selected(s) || s.Origin == sockdiag.Dialed || !ingress.AllowsWidely(request) {
 			continue
 		}
 		i := 0
@@ -162,9 +163,40 @@ func (ns *Namespace) addAccepted(sockets *sockdiag.Sockets) error {
 				k := ruleset.ReadAccess(set, e)
 				local := netip.AddrPortFrom(netip.Addr{}, k.Port)
 				sockets.Open = append(sockets.Open, sockdiag.Socket{Local: local, Remote: netip.AddrPortFrom(k.Peer, 0)})
-				sockets.Listening[k.Port] = true
 			}
 		}
 	}
 	return nil
+}
+
+// coverListeners returns changes that let the responses of a workload without a guard pass by their port, and changes that
+// end this. Its rules record a connection only at its SYN, so one that opens just before they switch would otherwise lose
+// segments until it is seeded. Ingress policy applies to these responses as to any in a fallback set.
+func (ns *Namespace) coverListeners(ingress func() *ruleset.SidePermissions, changes []Change) (cover, uncover []Change, err error) {
+	tables, _ := tablesToSeed(ingress, changes)
+	if len(tables) == 0 {
+		return nil, nil, nil
+	}
+	sockets, err := ns.sockets()
+	if err != nil {
+		return nil, nil, err
+	}
+
+	for _, t := range tables {
+		for _, s := range ruleset.Families {
+			c := Change{Op: DeleteElements, Table: t, Name: s.ServedPorts(), Set: t.Set(s.ServedPorts())}
+			for port := range sockets.Listening {
+				e := portOf(ruleset.Access{Peer: netip.IPv4Unspecified(), Proto: identity.TCP, Port: port}.Element())
+				if overflowed, _ := ns.socket(t.Place).HasElement(t, c.Name, e); !overflowed {
+					c.Elements = append(c.Elements, e)
+				}
+			}
+			if c.Set != nil && len(c.Elements) > 0 {
+				uncover = append(uncover, c)
+				c.Op, c.Timeout = AddElements, ruleset.SynTime
+				cover = append(cover, c)
+			}
+		}
+	}
+	return cover, uncover, nil
 }

@@ -95,3 +95,27 @@ func deleteBaseChain(t *testing.T, w *testWorkload) {
 	emptyGuard(t, w)
 	kerneltest.Run(t, "ip", "netns", "exec", filepath.Base(w.node.path), "nft", "delete chain netdev "+GuardPrefix+w.ifc.Host+" sender")
 }
+
+// A restored backup has the digest of rules that a later daemon has replaced.
+func TestShutdownStateOfAnEarlierDaemon(t *testing.T) {
+	node := newTestNode(t)
+	w, peer := node.workload(t), node.workload(t)
+	backedUp := ingress(allows(peer)...)
+	w.apply(t, policy.Enforce, backedUp)
+	left := w.ns.Left()
+	w.apply(t, policy.Enforce, ingress())
+	held, err := w.ns.Hold()
+	if err = errors.Join(err, w.ns.Close()); err != nil {
+		t.Fatal(err)
+	}
+	defer held.Close()
+
+	want := Compile(w.spec(policy.Enforce, backedUp))
+	w.ns = testOpen(t, Config{NetNS: w.path, Node: node.path, Interfaces: []Interface{w.ifc}, Socket: held, Want: want, Left: left})
+	if n, err := w.ns.Apply(want); n == 0 || err != nil {
+		t.Errorf("%d changes, %v", n, err)
+	}
+	if err := w.ns.Check(); err != nil {
+		t.Error(err)
+	}
+}

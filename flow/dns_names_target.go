@@ -1,8 +1,6 @@
 package flow
 
 import (
-	"cmp"
-	"maps"
 	"slices"
 	"time"
 )
@@ -57,9 +55,14 @@ func (n *Names) learnTargetsLocked(a *Answer, referrers []string, now time.Time)
 	}
 }
 
-func (n *Names) oldestTargetLocked() string {
-	names := slices.Collect(maps.Keys(n.targets))
-	return slices.MinFunc(names, func(a, b string) int { return cmp.Compare(n.targets[a].learned, n.targets[b].learned) })
+func (n *Names) oldestTargetLocked() (oldest string) {
+	earliest := n.clock + 1
+	for name, t := range n.targets {
+		if t.learned < earliest {
+			oldest, earliest = name, t.learned
+		}
+	}
+	return oldest
 }
 
 // referrersLocked returns the names that match a pattern and have name as their SVCB or HTTPS

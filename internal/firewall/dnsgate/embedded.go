@@ -25,7 +25,7 @@ func (a *Answers) openEmbedded() (err error) {
 	if len(a.cfg.HostResolvers) == 0 {
 		return nil
 	}
-	log, err := a.openLog(a.cfg.Namespace, ruleset.EmbeddedGroup)
+	log, err := openLog(a.cfg.Namespace, a.cfg.LogOnly, ruleset.EmbeddedGroup)
 	if err != nil {
 		return err
 	}

@@ -37,6 +37,7 @@ const (
 // Root in the container can inject packets into the queue through a tunnel device, but not into this log.
 type guardAnswers struct {
 	sock      *netlink.Listener
+	groups    []uint16
 	buf       []byte          // buffer for one read
 	dgrams    []guardDatagram // oldest first
 	bytes     int             // total payload size of dgrams
@@ -63,21 +64,23 @@ func (a *Answers) openGuards() (err error) {
 		}
 	}
 	if len(groups) > 0 && len(groups) == len(a.cfg.Interfaces) {
-		a.guards, err = a.openLog(a.cfg.Node, groups...)
-	} else if a.cfg.LogOnly {
-		a.guards, err = a.openLog(a.cfg.Namespace, ruleset.InsideGroup)
+		a.guards, err = openLog(a.cfg.Node, a.cfg.LogOnly, groups...)
+		return err
+	}
+	if a.inside, err = openLog(a.cfg.Namespace, true, ruleset.InsideGroup); !a.cfg.LogOnly {
+		return nil // the queue works without it
 	}
 	return err
 }
 
 // openLog binds log groups in a namespace.
-func (a *Answers) openLog(namespace string, groups ...uint16) (*guardAnswers, error) {
+func openLog(namespace string, logOnly bool, groups ...uint16) (*guardAnswers, error) {
 	sock, err := netlink.Listen(namespace, unix.NETLINK_NETFILTER, guardBuffer)
 	if err != nil {
 		return nil, err
 	}
 	snap := uint32(ruleset.AnswerSnapLen)
-	if a.cfg.LogOnly {
+	if logOnly {
 		snap = logOnlySnapLen
 	}
 	for _, group := range groups {
@@ -86,7 +89,7 @@ func (a *Answers) openLog(namespace string, groups ...uint16) (*guardAnswers, er
 			return nil, errors.Join(err, sock.Close())
 		}
 	}
-	return &guardAnswers{sock: sock, buf: make([]byte, snap+guardHeaders), waiting: map[netip.AddrPort][][]byte{}}, nil
+	return &guardAnswers{sock: sock, groups: groups, buf: make([]byte, snap+guardHeaders), waiting: map[netip.AddrPort][][]byte{}}, nil
 }
 
 // messages removes and returns the DNS messages that a queued packet completes. seen is false if no guard logged the packet.
@@ -108,7 +111,9 @@ func (g *guardAnswers) takeDatagram(p packet.Packet) (list [][]byte, seen bool) 
 		if d.from != dnspacket.Client(p) || !bytes.Equal(d.payload, p.Payload) {
 			continue
 		}
-		g.dgrams = append(g.dgrams[:i], g.dgrams[i+1:]...)
+		copy(g.dgrams[1:], g.dgrams[:i]) // responses are queued in the order of the log, so few precede it
+		g.dgrams[0] = guardDatagram{}
+		g.dgrams = g.dgrams[1:]
 		g.bytes -= len(d.payload)
 		if d.learned {
 			return nil, true
@@ -121,7 +126,9 @@ func (g *guardAnswers) takeDatagram(p packet.Packet) (list [][]byte, seen bool) 
 // all removes and returns all complete messages.
 func (g *guardAnswers) all() (list [][]byte) {
 	for _, d := range g.dgrams {
-		list = append(list, d.payload)
+		if !d.learned {
+			list = append(list, d.payload)
+		}
 	}
 	for k, messages := range g.waiting {
 		list = append(list, messages...)

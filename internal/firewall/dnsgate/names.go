@@ -22,7 +22,8 @@ type Learned struct {
 // Names tracks the addresses that DNS names allow for one workload, and computes the changes to its DNS name sets. The
 // zero value is empty. It is not safe for concurrent use.
 type Names struct {
-	byAddr map[netip.Addr]*address
+	byAddr  map[netip.Addr]*address
+	planned map[netip.Addr]Learned // the change in progress
 }
 
 // Addrs returns the allowed addresses, sorted.
@@ -30,12 +31,59 @@ func (n *Names) Addrs() []netip.Addr {
 	return slices.SortedFunc(maps.Keys(n.byAddr), netip.Addr.Compare)
 }
 
-// Entries returns the permissions that an address has because of its names.
+// Entries returns the permissions that an address has because of its names, once the planned change is complete.
 func (n *Names) Entries(a netip.Addr) []policy.Entry {
+	if l, planned := n.planned[a]; planned {
+		return l.Entries
+	}
+	return n.recorded(a)
+}
+
+func (n *Names) recorded(a netip.Addr) []policy.Entry {
 	if state := n.byAddr[a]; state != nil {
 		return state.entries
 	}
 	return nil
+}
+
+// Plan begins a change, which [Names.Widen] and [Names.Narrow] carry out. An empty list ends it.
+func (n *Names) Plan(list []Learned) {
+	n.planned = nil
+	if len(list) > 0 {
+		n.planned = make(map[netip.Addr]Learned, len(list))
+	}
+	for _, l := range list {
+		n.planned[l.Addr] = l
+	}
+}
+
+// Widen adds the planned permissions to the recorded ones. It deletes only elements that it merges into others.
+func (n *Names) Widen(now time.Time) Changes {
+	var list []Learned
+	for _, l := range n.planned {
+		if len(l.Entries) == 0 {
+			continue
+		}
+		for _, old := range n.recorded(l.Addr) {
+			samePorts := func(e policy.Entry) bool { e.Rule = old.Rule; return e == old }
+			if !slices.ContainsFunc(l.Entries, samePorts) {
+				l.Entries = append(slices.Clip(l.Entries), old)
+			}
+		}
+		list = append(list, l)
+	}
+	return n.Update(list, now)
+}
+
+// Narrow leaves the addresses of the planned change with only their planned permissions.
+func (n *Names) Narrow(now time.Time) Changes {
+	var list []Learned
+	for _, l := range n.planned {
+		if !slices.Equal(l.Entries, n.recorded(l.Addr)) {
+			list = append(list, l)
+		}
+	}
+	return n.Update(list, now)
 }
 
 // address is the state of one allowed address.

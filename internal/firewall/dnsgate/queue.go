@@ -1,6 +1,7 @@
 package dnsgate
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -75,19 +76,22 @@ type Answers struct {
 	// OnTrusted is like OnResponse, but omits the responses of Docker's resolver that any process could have forged. A
 	// queued response waits until it returns.
 	OnTrusted func(message []byte)
-	// WriteOnExit, if set before Run, releases the queued responses if this process is killed. Call Run only once then.
+	// WriteOnExit, if set before Run, releases the queued responses if this process is killed. That also happens when
+	// Run ends.
 	WriteOnExit ExitWriter
 
 	cfg       Config
 	sock      *netlink.Listener
 	buf       []byte        // buffer for one read
 	guards    *guardAnswers // if nil, queued packets are trusted
+	inside    *guardAnswers // without guards, the log of the responses that are not queued
 	embedded  *embedded     // nil without Config.HostResolvers
 	streams   dnspacket.Streams
 	fragments dnspacket.Fragments
 	verdict   []byte     // the message that sendVerdict fills in
 	mu        sync.Mutex // serializes learning, and protects guards, embedded, streams and fragments
 
+	backlog     backlog
 	loadAt      time.Time // time of the last call to Load
 	loadPackets uint64
 
@@ -179,14 +183,18 @@ func (a *Answers) Run(ctx context.Context, learn func(flow.Answer) error) error 
 		})
 	}
 	if !a.cfg.LogOnly {
-		startReader(a.sock, a.buf, func(b []byte) { a.batch(b, learn) })
+		startReader(a.sock, a.buf, func(b []byte) {
+			a.backlog.begin()
+			a.batch(b, learn)
+			a.backlog.end(a.sock)
+		})
 	}
 	if !a.cfg.LogOnly && a.WriteOnExit != nil {
 		var writer sync.WaitGroup
 		defer writer.Wait() // ctx ends with the readers
 		writer.Go(func() { a.WriteOnExit(ctx, a.duplicate, a.releaseMessage()) })
 	}
-	if g := a.guards; a.cfg.LogOnly && g != nil {
+	if g := cmp.Or(a.guards, a.inside); a.cfg.LogOnly && g != nil {
 		startReader(g.sock, g.buf, func(b []byte) {
 			g.batch(b)
 			a.learnLogged(g.all(), learn)
@@ -327,16 +335,20 @@ func (a *Answers) Load() float64 {
 
 // Close unbinds the queue and ends Run. Queued responses pass unread, unless Config.Closed is set.
 func (a *Answers) Close() error {
-	var err error
-	if a.sock != nil {
-		_ = a.sock.Send(a.releaseMessage()) // it fails if Close was called before
-		err = a.sock.Close()
-	}
-	if a.guards != nil {
-		err = errors.Join(err, a.guards.close())
+	err := a.closeQueue()
+	if g := cmp.Or(a.guards, a.inside); g != nil {
+		err = errors.Join(err, g.close())
 	}
 	if a.embedded != nil {
 		err = errors.Join(err, a.embedded.close())
 	}
 	return err
+}
+
+func (a *Answers) closeQueue() error {
+	if a.sock == nil {
+		return nil
+	}
+	_ = a.sock.Send(a.releaseMessage()) // it fails if Close was called before
+	return a.sock.Close()
 }

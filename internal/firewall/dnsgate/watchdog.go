@@ -32,7 +32,9 @@ func (a *Answers) startFollowUp(ctx context.Context, learn func(flow.Answer) err
 			if err := a.cfg.ResetWatchdog(); err != nil {
 				progress() // try again after the delay
 			}
-			a.learnBypassed(learn)
+			if !a.cfg.Closed {
+				a.learnBypassed(learn)
+			}
 			select {
 			case <-ctx.Done():
 				return
@@ -54,9 +56,6 @@ func (a *Answers) startFollowUp(ctx context.Context, learn func(flow.Answer) err
 
 // learnBypassed learns the answers that were logged and that the queue has not delivered.
 func (a *Answers) learnBypassed(learn func(flow.Answer) error) {
-	if a.cfg.Closed {
-		return
-	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.embedded != nil {

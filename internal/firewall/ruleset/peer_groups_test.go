@@ -39,7 +39,8 @@ func TestNewGroupTakesNoElements(t *testing.T) {
 		return ruleset.Compile(ruleset.Spec{Mode: policy.Enforce, Sides: sample.Ingress(sample.Permit(permissions, sample.Crowd(peers)...)...)})
 	}
 	for name, active := range map[string]*ruleset.Ruleset{"no group": compile(sample.WebAndDNS, 1), "another group": compile(sample.WebAndDNS, ruleset.MinGroupSize)} {
-		for i, step := range ruleset.StepsTo(active, compile(sample.PortRanges, ruleset.MinGroupSize)) {
+		steps, _ := ruleset.StepsTo(active, compile(sample.PortRanges, ruleset.MinGroupSize))
+		for i, step := range steps {
 			if n := len(step.Tables[0].Set("ingress4_nets").Elements()); n > 0 {
 				t.Errorf("%s: step %d has %d intervals", name, i, n)
 			}

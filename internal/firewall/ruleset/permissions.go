@@ -124,17 +124,27 @@ func (n *entryIndex) any(peer netip.Addr, match func(policy.Entry) bool) bool {
 	return false
 }
 
-// AllowSocket reports whether policy allows a TCP connection. A socket does not show which end opened it, so it counts as
-// incoming if its local port has a listener (listening), and as outgoing otherwise. The opposite direction can also
-// allow it, but only through an entry and not by being open.
-func (r *Permissions) AllowSocket(s sockdiag.Socket, listening bool) bool {
+// Allows reports whether policy allows a request in one direction.
+func (r *Permissions) Allows(d policy.Direction, k Access) bool {
+	if d == policy.Egress {
+		return r.egress.Allows(k)
+	}
+	return r.Ingress.Allows(k)
+}
+
+// AllowSocket reports whether policy allows a TCP connection. If its origin is unknown, either direction can allow it.
+// Otherwise the opposite direction can too, but only through an entry and not by being open.
+func (r *Permissions) AllowSocket(s sockdiag.Socket) bool {
 	peer := s.Remote.Addr()
 	if peer.IsLoopback() || peer == s.Local.Addr() || r.own[peer] {
 		return true
 	}
 	outgoing := Access{peer, identity.TCP, s.Remote.Port()}
 	incoming := Access{peer, identity.TCP, s.Local.Port()}
-	if listening {
+	if s.Origin == sockdiag.Unknown {
+		return r.Ingress.Allows(incoming) || r.egress.Allows(outgoing)
+	}
+	if s.Origin == sockdiag.Accepted {
 		return r.Ingress.Allows(incoming) || r.egress.allowsExplicitly(outgoing)
 	}
 	return r.egress.Allows(outgoing) || r.Ingress.allowsExplicitly(incoming)

@@ -9,15 +9,16 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// StepsTo returns the rulesets that lead from the active one to want, which is the last.
+// StepsTo returns the rulesets that lead from the active one to want, which is the last. The step at the index
+// switchAt is the first with the permissions of want.
 //
 // The namespace and the guards change their rules at different moments, so policy must not change together with the
 // groups. New groups are created first, policy then changes by elements alone, and old groups are removed last.
 // The first and the last step change no verdict.
-func StepsTo(active, want *Ruleset) (steps []*Ruleset) {
+func StepsTo(active, want *Ruleset) (steps []*Ruleset, switchAt int) {
 	isolates := func(t *nft.Table) bool { return t.Set("egress4") != nil || t.Set("ingress4") != nil }
 	if want.spec.Mode != policy.Enforce || !slices.ContainsFunc(active.Tables, isolates) {
-		return append(transition(active, want), want)
+		return appendTransition(nil, active, want)
 	}
 	groups := GroupsIn(active.Tables...)
 	wanted := GroupsIn(want.Tables...)
@@ -31,10 +32,10 @@ func StepsTo(active, want *Ruleset) (steps []*Ruleset) {
 		steps = append(steps, active)
 	}
 	if slices.Equal(groups, wanted) {
-		return slices.Concat(steps, transition(active, want), []*Ruleset{want})
+		return appendTransition(steps, active, want)
 	}
-	changed := regrouped(want.spec, groups)
-	return slices.Concat(steps, transition(active, changed), []*Ruleset{changed, want})
+	steps, switchAt = appendTransition(steps, active, regrouped(want.spec, groups))
+	return append(steps, want), switchAt
 }
 
 func regrouped(spec Spec, groups []PeerGroup) *Ruleset {
@@ -47,12 +48,14 @@ func comparablePolicies(a, b Spec) bool {
 	return a.Mode == policy.Enforce && b.Mode == policy.Enforce && slices.EqualFunc(a.Interfaces, b.Interfaces, Interface.Equal)
 }
 
-// transition compiles the intermediate specs that [Transition] returns.
-func transition(active, want *Ruleset) (steps []*Ruleset) {
+// appendTransition appends the intermediate specs that [Transition] returns, and then want.
+func appendTransition(steps []*Ruleset, active, want *Ruleset) (_ []*Ruleset, switchAt int) {
+	switchAt = len(steps)
 	for _, spec := range Transition(active.spec, want.spec) {
+		switchAt = len(steps)
 		steps = append(steps, CompileGrouped(spec))
 	}
-	return steps
+	return append(steps, want), switchAt
 }
 
 // Transition returns the specs that must be applied between two policies, or nil if [Phases] are enough.
@@ -89,7 +92,7 @@ func mayLeak(a, b policy.Side) bool {
 	if !denialsDiffer(a, b) {
 		return false
 	}
-	if a.Isolated != b.Isolated || !a.Entries.Equal(b.Entries) {
+	if a.Isolated != b.Isolated || !a.Entries.Equal(b.Entries) || !slices.Equal(a.Names, b.Names) {
 		return true
 	}
 	// With unchanged permissions, a leak is possible only if a new denial replaces an old one for the same peer,

@@ -53,6 +53,12 @@ func (g Group) Take(s *netlink.Listener) error {
 	return s.Execute(configKind, b)
 }
 
+// Resize returns the message that sets how many bytes a bound group copies from each packet.
+func Resize(group uint16, snap uint32) []byte {
+	mode := Group{Number: group}.config(configMode, append(binary.BigEndian.AppendUint32(nil, snap), modeCopyPacket, 0))
+	return netlink.AppendMessage(nil, configKind, unix.NLM_F_REQUEST, 0, mode)
+}
+
 // Release returns the message that flushes a group's pending batch and unbinds it.
 func Release(group uint16) []byte {
 	unbind := Group{Number: group}.config(configCommand, []byte{commandUnbind})

@@ -50,6 +50,7 @@ func (d *Conn) Close() error { return unix.Close(d.fd) }
 type Socket struct {
 	Local, Remote netip.AddrPort
 	Family        uint8
+	Origin        Origin   // set by [Conn.TCP]
 	id            [48]byte // struct inet_diag_sockid
 }
 
@@ -63,8 +64,12 @@ type Sockets struct {
 // each state is the number of a bit.
 const (
 	tcpEstablished = 1
+	tcpSynSent     = 2
+	tcpSynReceived = 3
+	tcpFinWait2    = 5
 	tcpTimeWait    = 6
 	tcpClose       = 7
+	tcpCloseWait   = 8
 	tcpListen      = 10
 	allStates      = 0xfff &^ (1<<tcpTimeWait | 1<<tcpClose)
 
@@ -134,8 +139,9 @@ func (d *Conn) dump(label string, protocol, extensions uint8, states uint32, f f
 // families in one request, because each request makes the kernel walk the connections of the whole machine.
 func (d *Conn) TCP() (Sockets, error) {
 	d.seq++
-	const statesOffset = 4 + sockIDSize
+	const extensionsOffset, statesOffset = 3, 4 + sockIDSize
 	body := make([]byte, statesOffset+8) // all other fields are zero
+	body[extensionsOffset] = withTCPInfo
 	binary.NativeEndian.PutUint32(body[statesOffset:], allStates)
 	request := netlink.AppendMessage(nil, listTCP, unix.NLM_F_DUMP|unix.NLM_F_REQUEST, d.seq, body)
 	out := Sockets{Listening: map[uint16]bool{}}
@@ -151,7 +157,9 @@ func (t *Sockets) add(b []byte) {
 		t.Listening[binary.BigEndian.Uint16(b[4:])] = true
 		return
 	}
-	t.Open = append(t.Open, readSocket(b))
+	s := readSocket(b)
+	s.Origin = readOrigin(b)
+	t.Open = append(t.Open, s)
 }
 
 // readSocket decodes the start of struct inet_diag_msg. The socket's id begins with the local and remote port (2 bytes
@@ -228,6 +236,31 @@ func (d *Conn) Waiting(f func(protocol uint8, local netip.AddrPort)) error {
 //
 // Source: inet_diag_get_exact in net/ipv4/inet_diag.c, udp_dump_one in net/ipv4/udp_diag.c.
 func (d *Conn) Owner(protocol uint8, own, peer netip.AddrPort) (inode, uid uint32, err error) {
+	err = d.find(protocol, own, peer, func(b []byte) {
+		const uidOffset, inodeOffset = 64, 68 // in struct inet_diag_msg
+		uid = binary.NativeEndian.Uint32(b[uidOffset:])
+		inode = binary.NativeEndian.Uint32(b[inodeOffset:])
+	})
+	return inode, uid, err
+}
+
+// Connection reports whether there is a TCP connection that has received its peer's SYN, and whether the peer has
+// acknowledged its end. The kernel still responds for such a connection, although no program has it.
+func (d *Conn) Connection(own, peer netip.AddrPort) (exists, finished bool) {
+	_ = d.find(unix.IPPROTO_TCP, own, peer, func(b []byte) { // after an error, none is known
+		exists = b[1] != tcpListen && b[1] != tcpSynSent
+		finished = b[1] == tcpFinWait2 || b[1] == tcpTimeWait
+	})
+	return exists, finished
+}
+
+// UDP calls f for each bound UDP socket. The remote port of one that is not connected is zero.
+func (d *Conn) UDP(f func(Socket)) error {
+	return d.dump("UDP sockets", unix.IPPROTO_UDP, 0, 1<<tcpClose|1<<tcpEstablished, func(b []byte) { f(readSocket(b)) })
+}
+
+// find calls f with the struct inet_diag_msg of one socket, or fails with ENOENT.
+func (d *Conn) find(protocol uint8, own, peer netip.AddrPort, f func(body []byte)) error {
 	if protocol == unix.IPPROTO_UDP {
 		own, peer = peer, own // for UDP, the kernel expects the source and destination of an incoming datagram
 	}
@@ -243,14 +276,12 @@ func (d *Conn) Owner(protocol uint8, own, peer netip.AddrPort) (inode, uid uint3
 	binary.NativeEndian.PutUint64(id[40:], ^uint64(0)) // matches any cookie
 	request := d.request(unix.SOCK_DIAG_BY_FAMILY, 0, family, protocol, 0, allStates, id[:])
 	exists := false
-	err = d.query(request, func(b []byte) {
-		const uidOffset, inodeOffset = 64, 68 // in struct inet_diag_msg
-		uid = binary.NativeEndian.Uint32(b[uidOffset:])
-		inode = binary.NativeEndian.Uint32(b[inodeOffset:])
+	err := d.query(request, func(b []byte) {
+		f(b)
 		exists = true
 	})
 	if err == nil && !exists {
 		err = unix.ENOENT
 	}
-	return inode, uid, err
+	return err
 }
