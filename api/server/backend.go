@@ -116,6 +116,11 @@ type patcher interface {
 	Patch(ctx context.Context, r api.PatchRequest) (api.Patch, error)
 }
 
+// ruleChecker is a Backend that can compare the kernel with the desired rules.
+type ruleChecker interface {
+	CheckRules(ctx context.Context) ([]api.RuleProblem, error)
+}
+
 // objectHistorian is a Backend that remembers changes in the Kubernetes API.
 type objectHistorian interface {
 	ObjectHistory(ctx context.Context) (api.ObjectHistory, error)

@@ -66,6 +66,9 @@ func (s *Server) addOptionalRoutes(m *http.ServeMux) {
 		m.HandleFunc("GET "+api.PathEdges, s.exportEdges)
 		m.HandleFunc("POST "+api.PathEdges, serveJSON(s, b.ImportEdges))
 	}
+	if b, ok := b.(ruleChecker); ok {
+		m.HandleFunc("GET "+api.PathRuleCheck, serveGet(s, b.CheckRules))
+	}
 	if b, ok := b.(objectHistorian); ok {
 		m.HandleFunc("GET "+api.PathObjectHistory, serveGet(s, b.ObjectHistory))
 	}

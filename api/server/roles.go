@@ -29,6 +29,7 @@ func (r Role) String() string { return [...]string{"none", "viewer", "operator",
 var roles = map[string]Role{
 	"GET " + api.PathStatus:       Viewer,
 	"GET " + api.PathWorkloads:    Viewer,
+	"GET " + api.PathRuleCheck:    Viewer,
 	"GET " + api.PathRules:        Viewer,
 	"GET " + api.PathFlows:        Viewer,
 	"GET " + api.PathLookups:      Viewer,

@@ -75,7 +75,7 @@ var groups = []group{
 		{"daemon", with(model, "alert", "api", "internal/holdercmd", "internal/node", "internal/version")},
 		{"internal/node", with(model, "policy/*", "alert", "api", "cni", "cni/*", "firewall", "gossip", "holder", "kube", "runtimes", "web",
 			"internal/aligned", "internal/docker", "internal/firewall", "internal/holdercmd", "internal/idle", "internal/kernel",
-			"internal/model", "internal/policytools", "internal/protocol", "internal/restclient", "internal/rpc", "internal/rules",
+			"internal/model", "internal/policytools", "internal/portset", "internal/protocol", "internal/restclient", "internal/rpc", "internal/rules",
 			"internal/servicegraph", "internal/directory", "internal/testkit", "internal/version")},
 	}},
 	{"The command line and the map", []layerRule{

@@ -7,6 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/terminal"
 )
@@ -39,6 +40,9 @@ type doctor struct {
 	kubernetes bool   // the daemons are pods
 	clustered  bool   // the daemon is a member of a cluster
 	pending    bool   // a workload is getting its first rules
+
+	answered bool              // the daemon has returned its status
+	missing  []api.MissingNode // the nodes that it lacks
 }
 
 // report adds a finding. The remedy, which may be empty, comes before the format of the finding's text.
@@ -54,7 +58,8 @@ func (a *app) doctor() *cobra.Command {
 		Use:   "doctor",
 		Short: "Check the installation on all nodes and suggest a fix for each problem",
 		Long: `Check the installation on all nodes and suggest a fix for each problem. It covers the daemon, kernel, CNI
-configuration, workloads, policies, cluster and clock. Nodes that do not answer are named. Nothing is changed.
+configuration, workloads, policies, cluster and clock. Nodes that do not answer are named. Each daemon compares the
+rules in the kernel with policy, and repairs a difference. Nothing else is changed.
 
 With --probe, verify a Kubernetes installation with real packets instead. It starts unprivileged pods from
 Bulkhead's image in a temporary namespace, and tries each path without enforcement, allowed and denied.
@@ -87,6 +92,9 @@ func (a *app) runChecks(ctx context.Context, confDir, hooksDir string) error {
 		d.elsewhere = err == nil && own.Node != a.Node
 	}
 	d.settledDaemon(ctx, a.Client(), a.NodesStatus)
+	if d.answered {
+		d.rules(cli.Gather(ctx, a.Env, a.Client().CheckRules))
+	}
 	// The runtimes of this machine are irrelevant for a lab, a cluster or another node.
 	if a.Lab == "" && a.Kube == nil && !d.elsewhere {
 		d.host(ctx, confDir, hooksDir)

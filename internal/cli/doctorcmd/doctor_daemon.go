@@ -47,6 +47,7 @@ func (d *doctor) daemon(ctx context.Context, c *api.Client, status func(context.
 		return
 	}
 	d.report(checkOK, "daemon", "", "bulkheadd %s answers on %s", s.Version, s.Node)
+	d.answered, d.missing = true, s.Missing
 	d.confDir = s.CNIConfDir
 	d.usesNRI = s.Attachment == api.AttachmentNRI
 	d.clustered = s.Cluster != nil

@@ -97,6 +97,7 @@ func (dp *Manager) admit(record store.Workload) (w *workload, known bool, err er
 			dp.dropWorkload(old, "replaced by "+record.ID, sameNamespace)
 		}
 	}
+	dp.records.markIncomplete(record.ID, record.Cookie)
 	if err := dp.records.keep(record); err != nil {
 		return nil, false, apirow.Errorf(api.Internal, "%w", err)
 	}
@@ -112,6 +113,7 @@ func (dp *Manager) extend(w *workload, record store.Workload) error {
 	if len(extended.Interfaces) > MaxInterfaces {
 		return apirow.Errorf(api.BadRequest, "workload %s: %d interfaces, limit %d", w, len(extended.Interfaces), MaxInterfaces)
 	}
+	dp.records.markIncomplete(w.id, w.cookie)
 	if err := dp.records.keep(extended); err != nil {
 		return apirow.Errorf(api.Internal, "%w", err)
 	}

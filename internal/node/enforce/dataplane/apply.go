@@ -14,8 +14,17 @@ import (
 
 // apply makes spec the active rules, and opens the namespace if necessary.
 func (w *workload) apply(ctx context.Context, g *nsHandle, spec firewall.Spec, quarantined bool, cause string) error {
+	err := w.update(ctx, g, spec, quarantined, cause)
+	if err == nil {
+		w.dp.records.markComplete(w.cookie)
+	}
+	return err
+}
+
+// update writes the rules if they differ from the active ones.
+func (w *workload) update(ctx context.Context, g *nsHandle, spec firewall.Spec, quarantined bool, cause string) error {
 	active := w.Active()
-	if active.Valid && active.Spec.Equal(spec) && !w.lookups.Unapplied() {
+	if active.known() != nil && active.Spec.Equal(spec) && !w.lookups.Unapplied() {
 		g.backends.Finish(ctx, g.ns)
 		return nil
 	}
@@ -27,6 +36,7 @@ func (w *workload) apply(ctx context.Context, g *nsHandle, spec firewall.Spec, q
 	}
 	if !g.watched {
 		g.watched = true
+		w.findEarlySessions()
 		w.tamper.AlertMissingRules(g.ns, spec, w.dp.left.heartbeat)
 		tasks := w.startHolderAndWatch(g)
 		defer tasks.Wait() // they run during the write, and finish before the rules are reported as active
@@ -36,11 +46,20 @@ func (w *workload) apply(ctx context.Context, g *nsHandle, spec firewall.Spec, q
 		rules = firewall.Compile(spec)
 	}
 	w.lookups.Follow(spec)
-	if err := w.names.Follow(ctx, g.ns, spec); err != nil {
-		return err
+	if active.Valid || w.wasRunning() {
+		defer g.recent.begin(active.Spec, spec)()
 	}
 	begin := time.Now()
-	changes, err := w.write(g, rules, &spec)
+	changes := 0
+	err := w.names.Follow(ctx, g.ns, active.known(), spec, func(step firewall.Spec, learned []firewall.Learned) error {
+		compiled, written := rules, &spec
+		if !step.Equal(spec) {
+			compiled, written = g.ns.Compile(step), &step
+		}
+		n, err := w.write(g, compiled, learned, written)
+		changes += n
+		return err
+	})
 	if err != nil {
 		return err
 	}
@@ -54,22 +73,30 @@ func (w *workload) apply(ctx context.Context, g *nsHandle, spec firewall.Spec, q
 	return nil
 }
 
+// known returns the spec that the kernel has, or nil if a change may have stopped midway.
+func (a activeRules) known() *firewall.Spec {
+	if !a.Valid || a.err != nil && !persists(a.err) {
+		return nil
+	}
+	return &a.Spec
+}
+
 // write writes the rules of spec to the kernel, which also closes the revoked connections. If it has to fall back to
 // other rules, it updates spec.
-func (w *workload) write(g *nsHandle, rules *firewall.Ruleset, spec *firewall.Spec) (changes int, err error) {
+func (w *workload) write(g *nsHandle, rules *firewall.Ruleset, learned []firewall.Learned, spec *firewall.Spec) (changes int, err error) {
 	reader := w.flowLog.Reader()
 	reader.Emptied() // the sets may be flushed at any time until Apply returns
 	defer reader.Emptied()
-	changes, err = w.applyRules(g, rules)
+	changes, err = w.applyRules(g, rules, learned)
 	if errors.Is(err, unix.E2BIG) {
-		return w.applyAtSockets(g, spec)
+		return w.applyAtSockets(g, learned, spec)
 	}
 	return changes, err
 }
 
 // applyRules applies rules. If only the node's filter for DNS queries fails, that is a warning and not an error.
-func (w *workload) applyRules(g *nsHandle, rules *firewall.Ruleset) (changes int, err error) {
-	changes, err = g.ns.Apply(rules)
+func (w *workload) applyRules(g *nsHandle, rules *firewall.Ruleset, learned []firewall.Learned) (changes int, err error) {
+	changes, err = g.ns.ApplyLearned(rules, learned)
 	if err != nil && !errors.Is(err, queryfilter.ErrNotApplied) {
 		return changes, err
 	}
@@ -79,10 +106,10 @@ func (w *workload) applyRules(g *nsHandle, rules *firewall.Ruleset) (changes int
 
 // applyAtSockets applies rules at the input and output hooks after a move to the boundary failed. A hook has 1,024
 // slots, which a container can fill. The next sweep retries.
-func (w *workload) applyAtSockets(g *nsHandle, spec *firewall.Spec) (changes int, err error) {
+func (w *workload) applyAtSockets(g *nsHandle, learned []firewall.Learned, spec *firewall.Spec) (changes int, err error) {
 	spec.Redirected = false
 	spec.Boundary = nil
-	changes, err = w.applyRules(g, firewall.Compile(*spec))
+	changes, err = w.applyRules(g, firewall.Compile(*spec), learned)
 	if err != nil {
 		return changes, err
 	}

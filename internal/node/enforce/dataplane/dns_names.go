@@ -111,3 +111,16 @@ func (dp *Manager) storeNames() (written int, ok bool) {
 	}
 	return written, true
 }
+
+// leaveNames passes the names of all workloads to the next daemon, whatever happens to the store until then.
+func (dp *Manager) leaveNames() {
+	byID := map[string]store.StoredNames{}
+	for _, w := range dp.all() {
+		if n := w.names.All(); len(n.Names)+len(n.Aliases) > 0 {
+			byID[w.id] = n
+		}
+	}
+	if err := dp.records.copies.PutNames(byID); err != nil {
+		dp.log.Warn("DNS names are kept only in the store", "err", err)
+	}
+}

@@ -21,6 +21,6 @@
 // ten minutes. Every 30 to 60 minutes, each workload's result is compared with a full compilation.
 //
 // A start reads only the rules that may have changed. A clean shutdown stores a digest of each workload's rules and the
-// nftables generation of the node. The next daemon skips the namespaces whose socket the holder kept, and skips the
-// guards if the generation is unchanged.
+// nftables generation of the node. The next daemon skips a namespace if the holder kept its socket and its own generation
+// is unchanged, and the guards if that of the node is unchanged too.
 package dataplane

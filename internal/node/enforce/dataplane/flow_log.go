@@ -34,7 +34,9 @@ func (w *workload) onLog(r flow.Record) {
 	if hasNewNAT && r.Direction == policy.Ingress && r.Verdict != policy.Allow {
 		return // the record has the proxy's port; the next packet is filtered by the original port
 	}
-	w.dp.Report(w.id, r)
+	if !w.reverseEarlySession(r) {
+		w.dp.Report(w.id, r)
+	}
 }
 
 // TopLogLosses names the workloads whose flow logs lost the most messages, as in ": shop/evil 97245, shop/web 3".
@@ -90,6 +92,9 @@ func (dp *Manager) routineGuards(ctx context.Context) error {
 			return // a guard may briefly outlive its workload
 		}
 		r.Workload = w.id
+		if r.Event == flow.Raw && w.causedByChange(&r) {
+			return
+		}
 		if r.Event == flow.Spoof && r.Client.Is6() {
 			dp.awaitAddress(ctx, w, r)
 			return

@@ -188,7 +188,9 @@ func (w tamperOwner) Attachment() tamper.Attachment {
 	}
 }
 
-func (w tamperOwner) InheritsRules() bool { return w.adopted && !w.dp.left.released }
+func (w tamperOwner) InheritsRules() bool {
+	return w.adopted && !w.dp.left.released && !w.handle.interrupted
+}
 
 func (w tamperOwner) EngineWasStarting(t time.Time) bool {
 	return w.Record().Engine != "" && w.dp.hooks.DockerStarting(t)

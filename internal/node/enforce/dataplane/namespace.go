@@ -12,6 +12,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/internal/firewall/ruleset"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/dataplane/backends"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/dataplane/handover"
 )
 
 // nsHandle has the resources of a namespace. Only the goroutine of the workload uses it.
@@ -19,6 +20,8 @@ type nsHandle struct {
 	ns      *firewall.Namespace // nil until it is open
 	inode   uint64              // of the namespace
 	watched bool                // the holder has its socket and the watch has been started
+
+	interrupted bool // the previous daemon was killed while it created or deleted the tables
 
 	inspected time.Time // when the interfaces were last read
 	links     []int     // their indexes at that time
@@ -35,6 +38,11 @@ type nsHandle struct {
 
 	backends *backends.Client
 	dropped  []ruleset.Access // the denied clients that are in effect
+
+	// These are safe for concurrent use.
+	held     handover.Holder
+	recent   recentChanges
+	sessions earlySessions
 }
 
 // open opens the namespace, starting with the flow log so that the first message of the rules has a reader. want is the
@@ -104,6 +112,9 @@ func (w *workload) release(ctx context.Context, g *nsHandle) {
 		defer g.backends.Remove()
 	}
 	remove := errors.Is(context.Cause(ctx), errRemoved)
+	if remove {
+		w.dp.records.markIncomplete(w.id, w.cookie)
+	}
 	if g.ns == nil && remove {
 		// The namespace was never opened, or the adoption failed, but it may have the rules of a previous daemon.
 		if err := w.open(context.WithoutCancel(ctx), g, nil); err == nil {

@@ -27,6 +27,8 @@ type records struct {
 	mu     sync.Mutex
 	due    map[string]*store.Workload // not stored yet, by ID; nil deletes the record
 	queued chan struct{}              // size 1
+
+	incomplete map[uint64]string // IDs by cookie; see [store.WorkloadCopies.SetIncomplete]
 }
 
 func newRecords(e env.Env) *records {
@@ -36,6 +38,8 @@ func newRecords(e env.Env) *records {
 		health: e.Health,
 		due:    map[string]*store.Workload{},
 		queued: make(chan struct{}, 1),
+
+		incomplete: map[uint64]string{},
 	}
 }
 
@@ -120,8 +124,40 @@ func (rs *records) storeDue() error {
 	err := rs.store.ChangeWorkloads(due)
 	if err != nil {
 		rs.giveBack(due)
+	} else {
+		rs.unmarkDeleted(due)
 	}
 	rs.health.WarnIf("store", err != nil,
 		"%v; workloads are remembered in %s until it can be written, changes of policies are refused", err, rs.copies)
 	return err
+}
+
+// markIncomplete must precede a record that announces new tables, and the removal of a workload's tables.
+func (rs *records) markIncomplete(id string, cookie uint64) {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	rs.incomplete[cookie] = id
+	rs.copies.SetIncomplete(cookie, true)
+}
+
+// markComplete is called when a namespace has all tables of its record.
+func (rs *records) markComplete(cookie uint64) {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	if _, marked := rs.incomplete[cookie]; marked {
+		delete(rs.incomplete, cookie)
+		rs.copies.SetIncomplete(cookie, false)
+	}
+}
+
+// unmarkDeleted removes the marks of the workloads that a write has deleted from the store.
+func (rs *records) unmarkDeleted(written map[string]*store.Workload) {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	for cookie, id := range rs.incomplete {
+		if r, found := written[id]; found && rs.due[id] == nil && (r == nil || r.Cookie != cookie) {
+			delete(rs.incomplete, cookie)
+			rs.copies.SetIncomplete(cookie, false)
+		}
+	}
 }

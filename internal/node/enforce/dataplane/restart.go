@@ -69,6 +69,7 @@ func (dp *Manager) recordDigest(w *workload, ns *firewall.Namespace) {
 
 // writeShutdownState closes the guards and stores the state. Call it after the goroutines of all workloads have ended.
 func (dp *Manager) writeShutdownState() {
+	dp.leaveNames()
 	dp.left.mu.Lock()
 	defer dp.left.mu.Unlock()
 	dp.left.next.Boot = store.BootID()
@@ -91,7 +92,8 @@ const adoptWait = time.Minute
 // removed temporarily.
 func (dp *Manager) Restore() error {
 	learned, err := dp.store.Names()
-	if err = errors.Join(err, dp.monitoring.lookups.Restore()); err != nil {
+	left, leftErr := dp.records.copies.TakeNames()
+	if err = errors.Join(err, leftErr, dp.monitoring.lookups.Restore()); err != nil {
 		dp.log.Error("names learned from DNS answers lost", "err", err)
 	}
 	var gone []string
@@ -106,6 +108,7 @@ func (dp *Manager) Restore() error {
 			gone = append(gone, r.ID)
 			dp.ended(r)
 			dp.records.copies.Remove(r.Cookie)
+			dp.records.copies.SetIncomplete(r.Cookie, false)
 			continue
 		}
 		if r.Unstored {
@@ -116,7 +119,10 @@ func (dp *Manager) Restore() error {
 		}
 		w := dp.prepare(dp.recheck(r))
 		w.adopted = true
-		w.names.Restore(learned[w.id])
+		if w.handle.interrupted = dp.records.copies.Incomplete(w.cookie); w.handle.interrupted {
+			dp.records.markIncomplete(w.id, w.cookie)
+		}
+		w.names.Restore(learned[w.id], left[w.id])
 		restored = append(restored, w)
 	}
 	if err := dp.store.DeleteWorkloads(gone...); err != nil {

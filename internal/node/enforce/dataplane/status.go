@@ -137,6 +137,14 @@ func (dp *Manager) policyLag() float64 {
 	return oldest.Seconds()
 }
 
+func (dp *Manager) dnsBacklog() float64 {
+	longest := time.Duration(0)
+	for _, w := range dp.all() {
+		longest = max(longest, w.names.Backlog())
+	}
+	return longest.Seconds()
+}
+
 // Collectors returns the metrics of the component.
 func (dp *Manager) Collectors() []prometheus.Collector {
 	return append(dp.fillCollectors(),
@@ -150,6 +158,9 @@ func (dp *Manager) Collectors() []prometheus.Collector {
 			telemetry.Single(func() int { return dp.cfg.MaxEntries })),
 		telemetry.Gauge("bulkhead_policy_lag_seconds", "Age of the oldest change that a workload has not applied yet; 0 if there is none.",
 			telemetry.Single(dp.policyLag)),
+		telemetry.Gauge("bulkhead_dns_backlog_seconds",
+			"Longest time for which DNS responses to one workload have been waiting for the daemon without a break; 0 if none waits.",
+			telemetry.Single(dp.dnsBacklog)),
 		telemetry.Counter("bulkhead_nftables_transactions_total", "Committed rule changes.",
 			telemetry.Single(dp.metrics.transactions.Load)),
 		telemetry.Counter("bulkhead_flow_log_records_total", "Messages read from the flow log of the kernel.",

@@ -3,6 +3,7 @@ package dataplane
 import (
 	"context"
 	"math"
+	"slices"
 )
 
 // Sync reconciles the workloads that are not up to date, waits until they finish or ctx ends, and returns how many of
@@ -13,6 +14,10 @@ func (dp *Manager) Sync(ctx context.Context, cause string) int {
 	outdated := dp.outdated(all)
 	wait := startSync(cause, outdated)
 	synced := wait(ctx)
+
+	// The local peers have now taken over the denials that moved to them.
+	holding := slices.DeleteFunc(slices.Clone(outdated), func(w *workload) bool { return !w.handle.held.Holding() })
+	startSync(cause, holding)(ctx)
 	return len(all) - len(outdated) + synced
 }
 

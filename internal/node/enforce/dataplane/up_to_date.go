@@ -52,7 +52,7 @@ func (c comparison) markIfUpToDate(w *workload) bool {
 	w.mu.Lock()
 	in := w.inputs
 	w.mu.Unlock()
-	if in == nil || !c.sameState(w, in) || !c.samePeers(w, in) {
+	if in == nil || w.handle.held.Holding() || !c.sameState(w, in) || !c.samePeers(w, in) {
 		return false
 	}
 	w.mu.Lock()
@@ -62,6 +62,7 @@ func (c comparison) markIfUpToDate(w *workload) bool {
 	}
 	w.state.policies = c.state.Policies.Set
 	in.set.Store(c.state.Policies.Set)
+	w.handle.held.Skip(c.state)
 	return true
 }
 
@@ -114,4 +115,14 @@ func (c comparison) samePeers(w *workload, in *inputs) bool {
 		c.affectedSince[since] = set.Affected(c.view, c.view.Since(since))
 	}
 	return !c.affectedSince[since].Includes(in.me)
+}
+
+// enforces reports whether a workload is on this node, and its active rules enforce a set of policies.
+func (dp *Manager) enforces(peer *identity.Workload, set *policy.Set) bool {
+	w := dp.lookup(peer.ID)
+	if w == nil {
+		return false
+	}
+	active := w.Active()
+	return active.err == nil && active.policies != nil && active.Spec.Mode == policy.Enforce && set.SameFor(active.policies, peer)
 }

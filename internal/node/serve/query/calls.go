@@ -24,6 +24,7 @@ type calls struct {
 	arrival  *fanout.Call[dataplane.Expected, [2]api.TraceStep]
 
 	resolutions *fanout.Call[resolutionsRequest, []resolve.Resolution]
+	ruleCheck   *fanout.Call[struct{}, []api.RuleProblem]
 }
 
 func (q *Service) registerCalls() {
@@ -43,5 +44,6 @@ func (q *Service) registerCalls() {
 		arrival: fanout.Register(q.Hub, "trace-arrival", q.probeArrival),
 
 		resolutions: fanout.Register(q.Hub, "resolutions", q.localResolutions),
+		ruleCheck:   fanout.Register(q.Hub, "rule-check", q.localRuleCheck),
 	}
 }

@@ -63,8 +63,7 @@ func (t *Table) putLocked(k link, ttl time.Duration, now time.Time) {
 	}
 	old, known := t.links[k]
 	if !known && len(t.links) >= Max {
-		expiresFirst := func(a, b link) int { return t.links[a].until.Compare(t.links[b].until) }
-		delete(t.links, slices.MinFunc(slices.Collect(maps.Keys(t.links)), expiresFirst))
+		delete(t.links, t.expiresFirstLocked())
 	}
 	if !known {
 		t.version++
@@ -75,6 +74,16 @@ func (t *Table) putLocked(k link, ttl time.Duration, now time.Time) {
 	if until := now.Add(ttl); until.After(old.until) {
 		t.links[k] = validity{max(ttl, old.ttl), until}
 	}
+}
+
+func (t *Table) expiresFirstLocked() (first link) {
+	var earliest time.Time
+	for k, v := range t.links {
+		if earliest.IsZero() || v.until.Before(earliest) {
+			first, earliest = k, v.until
+		}
+	}
+	return first
 }
 
 // Expire removes the aliases that are no longer valid, and reports whether there were any.

@@ -5,7 +5,6 @@ package names
 import (
 	"context"
 	"errors"
-	"fmt"
 	"net/netip"
 	"slices"
 	"sync"
@@ -18,7 +17,6 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/firewall/dnsgate"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/dataplane/aliases"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/dataplane/monitor"
-	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/telemetry"
 	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -34,31 +32,25 @@ type Tracker struct {
 	scope   monitor.Scope
 	changed func() // called when there are names to store
 	known   *flow.Names
-	load    atomic.Value // float64: firewall.Answers.Load at the last poll
+	answers atomic.Pointer[firewall.Answers] // those of reader, for other goroutines
+	load    atomic.Value                     // float64: firewall.Answers.Load at the last poll
 
 	tunnels alert.Questions // used by the reader only
 	reader  *reader         // nil: DNS responses are not read
 	refused uint64          // the number of refused addresses that was already reported
 
-	// mu is held from reading entries until the result is in the kernel, so that a response never restores what an
-	// older policy allowed.
-	mu      sync.Mutex
-	entries []policy.NameEntry
-	applied bool   // the namespace has the addresses for entries
-	stored  uint64 // the version that is in the store
+	// writing is held from reading entries until the result is in the kernel, so that a response never restores what an
+	// older policy allowed. It is taken before mu, which never waits for the kernel.
+	writing sync.Mutex
+
+	mu        sync.Mutex
+	entries   []policy.NameEntry
+	applied   bool   // the namespace has the addresses for entries
+	switching bool   // the kernel may still have the rules for earlier entries
+	stored    uint64 // the version that is in the store
 
 	usesAliases  bool   // the workload has dnsName rules or a query filter
 	aliasVersion uint64 // of the aliases when they last had to be stored
-}
-
-// reader reads the DNS responses of one namespace.
-type reader struct {
-	*firewall.Answers
-	cfg  firewall.AnswersConfig
-	end  context.CancelFunc
-	done chan struct{}
-
-	unseen, failed uint64 // the counts in Stats that were already reported
 }
 
 // New returns an empty Tracker, which calls changed when [Tracker.Unstored] has something new.
@@ -77,11 +69,60 @@ func (t *Tracker) Known() *flow.Names { return t.known }
 // Use keeps the names of an address to which the workload connects.
 func (t *Tracker) Use(a netip.Addr) { t.known.Use(a, t.scope.Now()) }
 
-// Follow updates the addresses allowed by name for a new policy. Call it before the rules are applied.
-func (t *Tracker) Follow(ctx context.Context, ns *firewall.Namespace, spec firewall.Spec) error {
+// Writer makes a spec active, together with the addresses whose permissions by name change with it.
+type Writer func(firewall.Spec, []firewall.Learned) error
+
+// Follow takes a workload to the rules of spec, so that no DNS response is missed and no address loses a permission that
+// both policies give it. active is nil if the rules in the kernel are unknown.
+func (t *Tracker) Follow(ctx context.Context, ns *firewall.Namespace, active *firewall.Spec, spec firewall.Spec, write Writer) error {
+	// The first names may replace a wider permission. Their sets and the queue therefore come first, and allow nothing yet.
+	prepare := func() error {
+		firstNames := active != nil && len(active.Sides.Egress.Names) == 0 && len(spec.Sides.Egress.Names) > 0
+		if !firstNames || spec.Mode != policy.Enforce || !slices.EqualFunc(active.Interfaces, spec.Interfaces, firewall.Interface.Equal) {
+			return nil
+		}
+		queueing := *active
+		queueing.Sides.Egress.Names = spec.Sides.Egress.Names
+		queueing.IPv6Later = false
+		return write(queueing, nil)
+	}
+	if err := t.listen(ctx, ns, spec, prepare); err != nil {
+		return err
+	}
+	if err := t.switchTo(ns, spec, write); err != nil {
+		return err
+	}
+	t.leaveQueue(ctx, ns, spec)
+	return nil
+}
+
+// switchTo writes spec with the addresses that its names allow.
+func (t *Tracker) switchTo(ns *firewall.Namespace, spec firewall.Spec, write Writer) error {
+	t.writing.Lock()
+	unlock := sync.OnceFunc(t.writing.Unlock)
+	defer unlock()
+
+	list, switching := t.setEntries(ns, spec)
+	t.noteAliases()
+	if !switching {
+		unlock()
+		return write(spec, nil)
+	}
+
+	err := write(spec, list)
 	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.applied, t.switching = err == nil, false
+	return err
+}
+
+// setEntries adopts the names of spec. It reports whether permissions by name may change, and for which addresses.
+func (t *Tracker) setEntries(ns *firewall.Namespace, spec firewall.Spec) (list []firewall.Learned, switching bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
 	touched := t.known.Keep(t.opens())
-	if !t.applied || !slices.Equal(t.entries, spec.Sides.Egress.Names) {
+	otherNames := !t.applied || !slices.Equal(t.entries, spec.Sides.Egress.Names)
+	if otherNames {
 		t.entries = spec.Sides.Egress.Names
 		patterns := make([]string, 0, len(t.entries))
 		for _, e := range t.entries {
@@ -90,94 +131,9 @@ func (t *Tracker) Follow(ctx context.Context, ns *firewall.Namespace, spec firew
 		t.known.SetPatterns(patterns)
 		touched = ordered.Addrs(t.known.Addrs(), ns.Learned()) // addresses without an entry are revoked
 	}
-	err := ns.Learn(t.openingsLocked(touched))
-	t.applied = err == nil
 	t.usesAliases = len(t.entries) > 0 || spec.Queries.Allowed != nil
-	t.mu.Unlock()
-	t.noteAliases()
-	if err != nil {
-		return fmt.Errorf("names: %w", err)
-	}
-	t.listen(ctx, ns, spec)
-	return nil
-}
-
-// listen starts or stops reading DNS responses. A failure is only a warning and is retried at the next sweep.
-func (t *Tracker) listen(ctx context.Context, ns *firewall.Namespace, spec firewall.Spec) {
-	cfg := firewall.AnswersConfig{
-		Namespace:     t.scope.Record().NetNS,
-		Interfaces:    spec.Interfaces,
-		Closed:        spec.AnswersClosed,
-		Hear:          spec.HearsOnly(),
-		HostResolvers: spec.HostResolvers,
-		Of:            ns,
-	}
-	if t.reader != nil && (!spec.Hears() || !sameSource(t.reader.cfg, cfg)) {
-		t.stopReader()
-	}
-	if t.reader != nil {
-		return // it reads the right source already
-	}
-	if !spec.Hears() {
-		t.scope.Warn("answers", "") // clears the warning
-		return
-	}
-	a, err := firewall.OpenAnswers(cfg)
-	warning := ""
-	if err != nil && len(cfg.HostResolvers) > 0 { // retry without them, to learn at least from the workload's own queries
-		warning = fmt.Sprintf("%s: names that Docker resolves on the host are not learned: %v", t.scope, err)
-		direct := cfg
-		direct.HostResolvers = nil
-		a, err = firewall.OpenAnswers(direct)
-	}
-	if err != nil {
-		t.scope.Warn("answers",
-			fmt.Sprintf("%s: no names are learned, and the addresses allowed by name are not updated: %v", t.scope, err))
-		return
-	}
-	t.scope.Warn("answers", warning)
-	a.Asked = t.Query
-	a.OnResponse = t.OnResponse
-	a.WriteOnExit = t.WriteOnExit
-	t.startReader(ctx, ns, a, cfg)
-}
-
-// startReader applies DNS responses on a new goroutine until stopReader is called or ctx ends.
-func (t *Tracker) startReader(ctx context.Context, ns *firewall.Namespace, answers *firewall.Answers, cfg firewall.AnswersConfig) {
-	ctx, end := context.WithCancel(ctx)
-	r := &reader{Answers: answers, cfg: cfg, end: end, done: make(chan struct{})}
-	t.reader = r
-	answers.OnTrusted = func(response []byte) { t.learnAliases(ctx, response) }
-	allow := func(answer flow.Answer) error {
-		err := t.Allow(ns, answer)
-		t.scope.NetlinkErrors.Count(telemetry.NetlinkNames, err)
-		return err
-	}
-	go func() {
-		defer close(r.done)
-		if err := answers.Run(ctx, allow); err != nil {
-			t.scope.Log().Error("DNS response reader stopped", "err", err)
-		}
-	}()
-}
-
-// sameSource compares the fields that listen sets. It runs for every change of the rules.
-func sameSource(a, b firewall.AnswersConfig) bool {
-	return a.Namespace == b.Namespace && a.Closed == b.Closed && a.Hear == b.Hear && a.Of == b.Of &&
-		slices.EqualFunc(a.Interfaces, b.Interfaces, firewall.Interface.Equal) && slices.Equal(a.HostResolvers, b.HostResolvers)
-}
-
-// stopReader stops reading responses.
-func (t *Tracker) stopReader() {
-	if t.reader == nil {
-		return
-	}
-	t.reader.end()
-	<-t.reader.done
-	if err := t.reader.Close(); err != nil {
-		t.scope.Log().Warn("DNS answers not closed", "err", err)
-	}
-	t.reader = nil
+	t.switching = otherNames || len(touched) > 0
+	return t.openingsLocked(touched), t.switching
 }
 
 // Query checks a queried name for DNS tunneling. Calls must not overlap.
@@ -191,14 +147,23 @@ func (t *Tracker) Query(name string) {
 // Allow learns and allows the addresses of a DNS response, which is delivered after it returns. If ns is nil, no rules
 // change.
 func (t *Tracker) Allow(ns *firewall.Namespace, a flow.Answer) error {
+	// The namespace is locked while its rules change, so a response that allows nothing new must not ask it.
+	if changed := t.learn(a); len(changed) > 0 && ns != nil {
+		return t.write(ns, changed)
+	}
+	return nil
+}
+
+// learn records an answer, and returns the addresses whose permissions may differ from those in the kernel.
+func (t *Tracker) learn(a flow.Answer) (touched []netip.Addr) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	version := t.known.Version()
 	before := map[netip.Addr][]policy.Entry{}
 	for _, record := range a.Addrs {
 		before[record.Addr], _ = t.known.Openings(record.Addr, t.entries)
 	}
 
-	var touched []netip.Addr
 	for _, asked := range t.asAskedLocked(a) {
 		touched = ordered.Addrs(touched, t.known.Learn(asked, t.opens(), t.scope.Now()))
 	}
@@ -206,15 +171,28 @@ func (t *Tracker) Allow(ns *firewall.Namespace, a flow.Answer) error {
 		t.changed()
 	}
 
-	// The namespace is locked while its rules change, so a response that allows nothing new must not ask it.
-	openings := slices.DeleteFunc(t.openingsLocked(touched), func(l firewall.Learned) bool {
-		entries, inAnswer := before[l.Addr]
-		return t.applied && (len(t.entries) == 0 || inAnswer && slices.Equal(entries, l.Entries))
-	})
-	if len(openings) == 0 || ns == nil {
-		return nil
+	// During a switch, only the new rules may allow a new address, so its response waits for them.
+	if !t.applied || t.switching && t.known.Version() != version {
+		return touched
 	}
-	err := ns.Learn(openings)
+	return slices.DeleteFunc(touched, func(a netip.Addr) bool {
+		was, inAnswer := before[a]
+		is, _ := t.known.Openings(a, t.entries)
+		return len(t.entries) == 0 || inAnswer && slices.Equal(was, is)
+	})
+}
+
+// write gives some addresses their current permissions in the kernel.
+func (t *Tracker) write(ns *firewall.Namespace, addrs []netip.Addr) error {
+	t.writing.Lock()
+	defer t.writing.Unlock()
+	t.mu.Lock()
+	list := t.openingsLocked(addrs)
+	t.mu.Unlock()
+
+	err := ns.Learn(list)
+	t.mu.Lock()
+	defer t.mu.Unlock()
 	t.applied = t.applied && err == nil
 	return err
 }
@@ -269,14 +247,14 @@ func (t *Tracker) sweep(ns *firewall.Namespace) error {
 		return err
 	}
 	t.mu.Lock()
-	defer t.mu.Unlock()
 	revoked := t.known.Keep(t.opens())
 	swept := t.known.Sweep(func(a netip.Addr) bool { return used[a] }, t.scope.Now())
 	touched := ordered.Addrs(revoked, swept)
 	if t.versionLocked() != t.stored {
 		t.changed()
 	}
-	return ns.Learn(t.openingsLocked(touched))
+	t.mu.Unlock()
+	return t.write(ns, touched)
 }
 
 // Stop stops reading responses.

@@ -3,10 +3,12 @@ package names
 import (
 	"fmt"
 	"net/netip"
+	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/firewall/dnsgate"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -75,6 +77,17 @@ func (t *Tracker) Fill() (table, queue float64) {
 	return t.known.Fill(), queue
 }
 
+// maxBacklog is the backlog at which the daemon counts as behind. Resolvers begin to repeat their queries then.
+const maxBacklog = 2 * time.Second
+
+// Backlog returns for how long DNS responses have been waiting for the daemon without a break.
+func (t *Tracker) Backlog() time.Duration {
+	if a := t.answers.Load(); a != nil {
+		return dnsgate.Backlog(a)
+	}
+	return 0
+}
+
 // reportErrors sets or clears the status warning about names.
 func (t *Tracker) reportErrors() {
 	text := ""
@@ -87,6 +100,11 @@ func (t *Tracker) reportErrors() {
 		if n := s.Failed - r.failed; n > 0 && text == "" {
 			text = fmt.Sprintf("%s: names of %d DNS answers could not be applied", t.scope, n)
 		}
+		if !r.cfg.Hear && s.Overruns > r.overruns || t.Backlog() > maxBacklog { // a full log also leaves responses unseen
+			text = fmt.Sprintf("%s: the daemon is behind with its DNS answers, so new addresses of allowed names may be denied; "+
+				"give bulkheadd more CPU, or let the workload cache its lookups", t.scope)
+		}
+		r.overruns = s.Overruns
 		r.unseen = s.Unseen
 		r.failed = s.Failed
 	}

@@ -1,0 +1,84 @@
+package handover
+
+import (
+	"cmp"
+	"maps"
+	"math"
+	"net/netip"
+	"slices"
+
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
+	"github.com/bulkhead-firewall/bulkhead/internal/portset"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// rule names a held denial in place of a policy's rule.
+const rule = "denied at the other end"
+
+// withDenials adds held denials to the sides of a workload.
+func withDenials(sides policy.Sides, view *identity.View, held []denial) policy.Sides {
+	entries := map[policy.Direction][]policy.Entry{}
+	heldBackends := map[identity.VIPKey][]netip.AddrPort{}
+	for _, d := range held {
+		entries[d.dir] = append(entries[d.dir], entriesOf(d.addr, d.ports)...)
+		if d.dir == policy.Ingress {
+			continue
+		}
+		for key, port := range state.ServicePorts(view, d.addr) {
+			backend := netip.AddrPortFrom(d.addr, port)
+			if key.Addr.Is4() == d.addr.Is4() && d.ports.Contains(portset.At(key.Protocol, port)) && !slices.Contains(heldBackends[key], backend) {
+				heldBackends[key] = append(heldBackends[key], backend)
+			}
+		}
+	}
+
+	// A Service port stays denied if all of its backends do. Otherwise the node drops the calls that reach those.
+	byAddress := func(a, b identity.VIPKey) int {
+		return cmp.Or(a.Addr.Compare(b.Addr), cmp.Compare(a.Protocol, b.Protocol), cmp.Compare(a.Port, b.Port))
+	}
+	backends := slices.Clip(sides.Egress.DeniedBackends)
+	for _, key := range slices.SortedFunc(maps.Keys(heldBackends), byAddress) {
+		if len(heldBackends[key]) == len(view.Backends(key)) {
+			entries[policy.Egress] = append(entries[policy.Egress], entriesOf(key.Addr, portset.Range(key.Protocol, key.Port, key.Port))...)
+			continue
+		}
+		for _, b := range heldBackends[key] {
+			backends = append(backends, policy.DeniedBackend{Service: key, Backend: b})
+		}
+	}
+	sides.Egress.DeniedBackends = backends
+
+	for dir, list := range entries {
+		side := &sides.Ingress
+		if dir == policy.Egress {
+			side = &sides.Egress
+		}
+		side.Denied = policy.ListOf(append(list, side.Denied.Slice()...)...)
+	}
+	return sides
+}
+
+// entriesOf returns the entries for some ports of an address. Protocols that a policy cannot name are included only if
+// all ports are.
+func entriesOf(a netip.Addr, ports portset.Set) (out []policy.Entry) {
+	peer := identity.Single(a)
+	if ports.Equal(portset.All) {
+		return []policy.Entry{{Peer: peer, Rule: rule}}
+	}
+
+	icmp := identity.ICMP
+	if a.Is6() {
+		icmp = identity.ICMPv6
+	}
+	for _, p := range []identity.Protocol{icmp, identity.TCP, identity.UDP, identity.SCTP} {
+		last := uint16(math.MaxUint16)
+		if p == icmp {
+			last = math.MaxUint8
+		}
+		for _, s := range ports.And(portset.Range(p, 0, last)) {
+			out = append(out, policy.Entry{Peer: peer, Protocol: p, Port: s.Low.Port(), EndPort: s.High.Port(), Rule: rule})
+		}
+	}
+	return out
+}

@@ -1,0 +1,127 @@
+package handover
+
+import (
+	"net/netip"
+	"slices"
+	"time"
+
+	"go4.org/netipx"
+
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
+	"github.com/bulkhead-firewall/bulkhead/internal/portset"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// change is a change of policy as one workload sees it. Both states have the current view.
+type change struct {
+	before, after *state.State
+	me            *identity.Workload
+	until         time.Time
+}
+
+// moved returns the calls that a side of the workload begins to allow while their other end begins to deny them.
+func (c change) moved(dir policy.Direction, had, has policy.Side) (out []denial) {
+	for addr, peer := range c.peersIn(widened(had, has)) {
+		if peer.ID == c.me.ID || !c.after.Enforces(peer) {
+			continue
+		}
+		if c.before.Enforces(peer) && c.after.SetOf(peer.ID).SameFor(c.before.SetOf(peer.ID), peer) {
+			continue
+		}
+
+		d := denial{dir: dir, peer: peer.ID, addr: addr, until: c.until}
+		lost := allowedByPeer(c.before, c.me, peer, d).Without(allowedByPeer(c.after, c.me, peer, d))
+		if len(lost) == 0 {
+			continue
+		}
+		gained := allowed(c.after, c.me, dir, peer, addr).Without(allowed(c.before, c.me, dir, peer, addr))
+		if d.ports = gained.And(lost); len(d.ports) > 0 {
+			out = append(out, d)
+		}
+	}
+	slices.SortFunc(out, func(a, b denial) int { return a.addr.Compare(b.addr) })
+	return out
+}
+
+// widened returns the peers for which a side may allow more than it did.
+func widened(had, has policy.Side) []netip.Prefix {
+	if had.Isolated && !has.Isolated {
+		return []netip.Prefix{netip.PrefixFrom(netip.IPv4Unspecified(), 0), netip.PrefixFrom(netip.IPv6Unspecified(), 0)}
+	}
+	out := addedPeers(has.Denied, had.Denied)
+	if had.Isolated {
+		out = append(out, addedPeers(had.Entries, has.Entries)...)
+	}
+	return out
+}
+
+// addedPeers returns the peers of the entries that only the second list has, regardless of the names of their rules.
+func addedPeers(first, second policy.List) (out []netip.Prefix) {
+	removed, added := first.Diff(second)
+	known := map[policy.Entry]bool{}
+	for _, e := range removed {
+		e.Rule = ""
+		known[e] = true
+	}
+	for _, e := range added {
+		if e.Rule = ""; !known[e] {
+			out = append(out, e.Peer)
+		}
+	}
+	return slices.Compact(out)
+}
+
+// peersIn returns the workloads in some prefixes, by address.
+func (c change) peersIn(prefixes []netip.Prefix) map[netip.Addr]*identity.Workload {
+	out := map[netip.Addr]*identity.Workload{}
+	add := func(a netip.Addr) {
+		if peer := c.after.View.OwnerFor(c.me, a); peer != nil {
+			out[a] = peer
+		}
+	}
+	var builder netipx.IPSetBuilder
+	for _, p := range prefixes {
+		if p.IsSingleIP() {
+			add(p.Addr())
+		} else {
+			builder.AddPrefix(p)
+		}
+	}
+
+	blocks, _ := builder.IPSet() // an invalid prefix has no peers
+	if len(blocks.Ranges()) == 0 {
+		return out
+	}
+	for _, w := range c.after.View.Workloads {
+		for _, a := range w.Addrs {
+			if blocks.Contains(a) {
+				add(a)
+			}
+		}
+	}
+	return out
+}
+
+// allowedByPeer returns the ports that the other end of a denial allows for any address of the workload.
+func allowedByPeer(s *state.State, me, peer *identity.Workload, d denial) (out portset.Set) {
+	for _, a := range me.Addrs {
+		if a.Is4() == d.addr.Is4() {
+			out = out.Or(allowed(s, peer, policy.Egress+policy.Ingress-d.dir, me, a))
+		}
+	}
+	return out
+}
+
+// allowed returns the ports that pass one direction of a workload, for an address of another.
+func allowed(s *state.State, w *identity.Workload, dir policy.Direction, other *identity.Workload, addr netip.Addr) (out portset.Set) {
+	if !s.Enforces(w) {
+		return portset.All
+	}
+	for _, r := range s.SetOf(w.ID).End(s.View, w, dir).Rulings(identity.Peer{Kind: identity.Pod, Workload: other, Addr: addr}, nil) {
+		if r.Allow {
+			out = out.Or(r.Ports)
+		}
+	}
+	return out
+}

@@ -1,0 +1,113 @@
+package dataplane
+
+import (
+	"net/netip"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/firewall"
+	"github.com/bulkhead-firewall/bulkhead/flow"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/firewall/ruleset"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/sockdiag"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// A guard reports each frame that it drops as one that bypassed the rules in the namespace. That is wrong for two kinds
+// of frames that a change causes: those that meet the old rules in one place and the new rules in the other, and the
+// last segments of a revoked connection, which the namespace does not evaluate.
+
+const (
+	// frameTransit is how long a frame may take from the rules in the namespace to the guard.
+	frameTransit = 50 * time.Millisecond
+	// maxRecentChanges limits the changes that are remembered for records that have not been read yet.
+	maxRecentChanges = 16
+)
+
+// recentChanges has the latest changes of a workload's rules. The zero value is ready for use.
+type recentChanges struct {
+	mu   sync.Mutex
+	list []*recentChange
+}
+
+type recentChange struct {
+	began, ended time.Time       // ended is zero while it applies
+	enforced     [2]policy.Sides // before and after
+}
+
+// begin records a change, which lasts until end is called.
+func (c *recentChanges) begin(before, after firewall.Spec) (end func()) {
+	change := &recentChange{began: time.Now()}
+	for i, spec := range []firewall.Spec{before, after} {
+		if spec.Mode == policy.Enforce {
+			change.enforced[i] = spec.Sides
+		}
+	}
+
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if len(c.list) == maxRecentChanges {
+		c.list = slices.Delete(c.list, 0, 1)
+	}
+	c.list = append(c.list, change)
+	return func() {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		change.ended = time.Now()
+	}
+}
+
+// expire releases the memory of earlier policies. No change may be in progress.
+func (c *recentChanges) expire() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.list = slices.DeleteFunc(c.list, func(x *recentChange) bool { return time.Since(x.ended) > logLag })
+}
+
+// sidesAt returns the policies between which the rules were changing at a time.
+func (c *recentChanges) sidesAt(t time.Time) (out []policy.Sides) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, x := range c.list {
+		if !t.Before(x.began) && (x.ended.IsZero() || t.Sub(x.ended) < frameTransit) {
+			out = append(out, x.enforced[:]...)
+		}
+	}
+	return out
+}
+
+// causedByChange reports whether a frame that the guard dropped has passed the rules in the namespace.
+func (w *workload) causedByChange(r *flow.Record) bool {
+	if !r.Server.IsValid() {
+		return false
+	}
+	request := ruleset.Access{Peer: r.Server, Proto: r.Protocol, Port: r.Port}
+	served := ruleset.Access{Peer: r.Server, Proto: r.Protocol, Port: r.ClientPort}
+	for _, sides := range w.handle.recent.sidesAt(r.Time) {
+		byName, _ := w.names.Known().Openings(r.Server, sides.Egress.Names)
+		switch {
+		case r.Protocol.IsICMP(), // an error or a reply, whose request the record does not show
+			ruleset.NewSidePermissions(sides.Egress).Allows(request),
+			ruleset.NewSidePermissions(sides.Ingress).Allows(served),
+			slices.ContainsFunc(byName, func(e policy.Entry) bool { return e.Covers(r.Protocol, r.Port) }):
+			return true
+		}
+	}
+	return r.Protocol == identity.TCP && w.endsConnection(r, served)
+}
+
+// endsConnection reports whether the kernel has sent a segment for a connection that is finished or revoked. A dropped
+// response that policy allows is neither, because that is an outage.
+func (w *workload) endsConnection(r *flow.Record, served ruleset.Access) bool {
+	d, err := sockdiag.OpenPath(w.Record().NetNS)
+	if err != nil {
+		return false
+	}
+	defer d.Close()
+
+	exists, finished := d.Connection(netip.AddrPortFrom(r.Client, r.ClientPort), netip.AddrPortFrom(r.Server, r.Port))
+	spec := w.Spec()
+	blocked := spec.NoCut && r.ClientPort >= w.ClientPorts() // an outgoing connection that could not be closed
+	return finished || exists && (blocked || !ruleset.NewSidePermissions(spec.Sides.Ingress).Allows(served))
+}
