@@ -24,6 +24,21 @@ type Flow struct {
 	Event       string    `json:"event"`                 // birth, denied, ended, spoof, raw
 	AppProtocol string    `json:"appProtocol,omitempty"` // the detected application protocol; see Edge
 	Process     *Process  `json:"process,omitempty"`     // of the client, for new, unusual or denied connections
+
+	ClientWorkload string `json:"clientWorkload,omitempty"` // namespace/name
+	ServerWorkload string `json:"serverWorkload,omitempty"` // likewise; empty for a Service address
+	Backend        string `json:"backend,omitempty"`        // the service behind a Service address, if it differs from Server
+	BackendPort    uint16 `json:"backendPort,omitempty"`    // its port, if it differs from Port
+	Mode           string `json:"mode,omitempty"`           // of the reporting workload
+	Policies       string `json:"policies,omitempty"`       // that of Rule, or those that isolate the workload; separated by commas
+	Estimated      bool   `json:"estimated,omitempty"`      // Count and the times come from counters that are read periodically
+
+	// The remaining fields are set only in [Records], where Time is that of the first connection.
+	Open      bool      `json:"open,omitempty"`     // an established connection was found; Count has only new ones
+	Folded    bool      `json:"folded,omitempty"`   // a sum over ports or peers, whose fields are then empty
+	Change    uint64    `json:"change,omitempty"`   // the Number of the [RecordedChange] on Node that led to Verdict
+	ChangedAt time.Time `json:"changedAt,omitzero"` // its Time; zero if no recorded change did
+	Last      time.Time `json:"last,omitzero"`
 }
 
 // FlowQuery filters flows. The zero value selects all recent ones.

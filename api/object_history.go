@@ -12,12 +12,17 @@ const PathObjectHistory = "/v1/history/objects"
 type ObjectHistory struct {
 	Since   uint64         `json:"since"`   // all changes with a higher number are listed
 	Changes []ObjectChange `json:"changes"` // newest first
+
+	// Earlier has the recorded changes up to Since, newest first. They may be incomplete, so no rollback uses them.
+	Earlier []ObjectChange `json:"earlier,omitempty"`
 }
 
 // ObjectChange is a group of edits that arrived together.
 type ObjectChange struct {
 	Number   uint64       `json:"number"` // its Unix time, increased where needed to be unique
 	Time     time.Time    `json:"time"`
+	Who      string       `json:"who,omitempty"`  // the field manager, if it is known
+	Late     bool         `json:"late,omitempty"` // see [RecordedChange]
 	Policies []PolicyEdit `json:"policies,omitempty"`
 	Modes    []ModeEdit   `json:"modes,omitempty"`
 }

@@ -98,6 +98,11 @@ func (d *Daemon) Flows(ctx context.Context, q api.FlowQuery) ([]api.Flow, error)
 	return d.node.Query.Flows(ctx, q)
 }
 
+// Records returns a page of the recorded history.
+func (d *Daemon) Records(ctx context.Context, q api.RecordQuery) (api.Records, error) {
+	return d.node.Query.Records(ctx, q)
+}
+
 // FollowFlows streams matching flows until ctx ends.
 func (d *Daemon) FollowFlows(ctx context.Context, q api.FlowQuery, send func(api.Flow) error) error {
 	return d.node.Query.FollowFlows(ctx, q, send)
@@ -190,7 +195,7 @@ func (d *Daemon) ForgetEdges(ctx context.Context, r api.ForgetRequest) (api.Forg
 
 // ObjectHistory returns the recent changes to policies and modes in the Kubernetes API.
 func (d *Daemon) ObjectHistory(ctx context.Context) (api.ObjectHistory, error) {
-	return d.node.Kubernetes.History(ctx), nil
+	return d.node.Query.ObjectHistory(ctx)
 }
 
 // GraphAt returns the graph as it was at a time, evaluated against the policies and modes of that time. Its notes

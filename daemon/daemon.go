@@ -98,6 +98,7 @@ func (d *Daemon) work(ctx context.Context, socket *server.Server) error {
 	n.Kubernetes.CatchUp(ctx)
 
 	err := d.takeOver(ctx)
+	background.Go(func() { n.History.Run(backgroundCtx) })
 	if err == nil {
 		d.log.Info("ready", "node", d.cfg.Node, "count", n.Dataplane.Count(), "took", time.Since(n.Health.StartTime()))
 		n.Health.SetUnready("") // without a reason, the daemon is ready
@@ -110,6 +111,7 @@ func (d *Daemon) work(ctx context.Context, socket *server.Server) error {
 
 	n.Health.SetUnready("the daemon is stopping; rules stay active")
 	d.notify(systemd.SdNotifyStopping)
+	n.History.Stopping()
 	n.Dataplane.Stop()
 	n.Cluster.Stop()
 	n.Shadows.Flush()

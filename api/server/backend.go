@@ -126,6 +126,11 @@ type objectHistorian interface {
 	ObjectHistory(ctx context.Context) (api.ObjectHistory, error)
 }
 
+// recordReader is a Backend that keeps a history.
+type recordReader interface {
+	Records(ctx context.Context, q api.RecordQuery) (api.Records, error)
+}
+
 // exposureMeasurer is a Backend that compares permissions with traffic.
 type exposureMeasurer interface {
 	Exposure(ctx context.Context, r api.ExposureRequest) (api.Exposure, error)

@@ -72,6 +72,9 @@ func (s *Server) addOptionalRoutes(m *http.ServeMux) {
 	if b, ok := b.(objectHistorian); ok {
 		m.HandleFunc("GET "+api.PathObjectHistory, serveGet(s, b.ObjectHistory))
 	}
+	if b, ok := b.(recordReader); ok {
+		m.HandleFunc("POST "+api.PathRecords, serveJSON(s, b.Records))
+	}
 	if b, ok := b.(lookupLister); ok {
 		m.HandleFunc("GET "+api.PathLookups, serveGet(s, b.Lookups))
 	}

@@ -50,7 +50,8 @@ var roles = map[string]Role{
 	"GET " + api.PathUnprotected:  Viewer,
 	"GET " + api.PathCluster:      Viewer,
 	"GET " + api.PathClusterForce: Viewer,
-	"POST " + api.PathPreview:     Viewer, // these four change nothing
+	"POST " + api.PathPreview:     Viewer, // these change nothing
+	"POST " + api.PathRecords:     Viewer,
 	"POST " + api.PathPatch:       Viewer,
 	"POST " + api.PathExposure:    Viewer,
 	"POST " + api.PathProposal:    Viewer,

@@ -18,7 +18,7 @@ func TestListings(t *testing.T) {
 		if lists {
 			found++
 		}
-		if has := cmd.Flags().Lookup("watch") != nil && cmd.Annotations["output"] == "name"; lists && !has {
+		if has := cmd.Flags().Lookup("watch") != nil && strings.Contains(cmd.Annotations["output"], "name"); lists && !has {
 			t.Errorf("%s lists, and has no --watch or no -o name", cmd.CommandPath())
 		}
 		for _, c := range cmd.Commands() {

@@ -70,14 +70,10 @@ func NewEnv(in io.Reader, out, err io.Writer) *Env {
 // CheckGlobals validates the global flags before cmd runs, and selects the cluster and the namespace from them.
 func (env *Env) CheckGlobals(cmd *cobra.Command) error {
 	env.command = cmd.CommandPath()
-	formats := []string{"table", "wide", "json", "yaml"}
-	known := "table, wide, json or yaml"
-	if extraFormat := cmd.Annotations["output"]; extraFormat != "" {
-		formats = append(formats, extraFormat)
-		known = "table, wide, json, yaml or " + extraFormat
-	}
+	formats := strings.Fields("table wide json yaml " + cmd.Annotations["output"])
 	if !slices.Contains(formats, env.Output) {
-		return Usage(nil, "output %q: want %s", env.Output, known)
+		last := len(formats) - 1
+		return Usage(nil, "output %q: want %s or %s", env.Output, strings.Join(formats[:last], ", "), formats[last])
 	}
 	if err := env.checkLab(); err != nil {
 		return err

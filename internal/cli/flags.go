@@ -1,6 +1,8 @@
 package cli
 
 import (
+	"strings"
+
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
@@ -18,7 +20,7 @@ func Group(parent *cobra.Command, title string, commands ...*cobra.Command) {
 
 // AddOutputFormat declares an additional value of --output that cmd supports.
 func AddOutputFormat(cmd *cobra.Command, format string) {
-	cmd.Annotations = map[string]string{"output": format}
+	cmd.Annotations = map[string]string{"output": strings.TrimSpace(cmd.Annotations["output"] + " " + format)}
 }
 
 // Complete registers fixed shell completions for a flag. It panics if the flag does not exist.

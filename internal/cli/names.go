@@ -230,6 +230,17 @@ func (env *Env) SelectService(ctx context.Context, name string) (string, error) 
 	return m.Name, err
 }
 
+// SelectPastService is like [Env.SelectService], but only warns about an unknown name, which the history may still have.
+func (env *Env) SelectPastService(ctx context.Context, name string) (string, error) {
+	selected, err := env.SelectService(ctx, name)
+	if !isUnknown(err) {
+		return selected, err
+	}
+	env.Warn("%v", err)
+	m, err := env.FindOrFuture(ctx, name)
+	return m.Name, err
+}
+
 // QualifiedAnswers puts the bare names in the values of --answer into their namespace, for a command that resolves them.
 func (env *Env) QualifiedAnswers(values []string) []string {
 	out := slices.Clone(values)

@@ -11,6 +11,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/hostnet"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/netsetup"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/learn/observe"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/learn/record"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/env"
 )
 
@@ -23,6 +24,7 @@ func (n *Node) connect(e env.Env) {
 		Flow:            n.Attach.WithoutEarlyPackets(n.Observer.HandleRecord),
 		Ended:           n.Observer.HandleEnded,
 		Sent:            n.Observer.Sent,
+		Reconciled:      n.History.Confirm,
 		Listed:          n.Inventory.Listed,
 		NetworksChanged: n.Attach.SyncNetworks,
 		DockerStarting:  n.Attach.DockerWasStarting,
@@ -30,6 +32,7 @@ func (n *Node) connect(e env.Env) {
 			n.Attach.WorkloadChanged(id)
 			n.Cluster.WorkloadChanged(id)
 			n.Observer.WorkloadChanged(id)
+			n.History.Confirm(id)
 			if n.Index.View().Workload(id) == nil {
 				beacons.Forget(id)
 			}
@@ -38,6 +41,7 @@ func (n *Node) connect(e env.Env) {
 	n.Observer.Connect(observe.Hooks{
 		Cluster:   n.Cluster,
 		Manifests: n.Inventory,
+		History:   n.History,
 		Declared:  n.Attach.References,
 		LearnOpen: n.Attach.LearnOpen,
 		Counted:   n.Shadows.Count,
@@ -48,6 +52,13 @@ func (n *Node) connect(e env.Env) {
 			detectors.NodeCall{},
 			detectors.NewHost{Config: e.Config, Graph: n.Observer.Graph},
 			&detectors.Protocols{Env: e, Dataplane: n.Dataplane, Observer: n.Observer, Detected: n.Alerting.ProtocolDetected},
+		},
+	})
+	n.History.Connect(record.Hooks{
+		Rules: n.Dataplane.Confirmed,
+		Open: func(id string) ([]record.Call, bool) {
+			open, complete := n.Attach.OpenRecords(id)
+			return n.Observer.OpenCalls(id, open), complete
 		},
 	})
 	n.Setup.Connect(netsetup.Hooks{IsNew: n.Observer.IsNew, TeachesItself: n.Observer.TeachesItself})
@@ -67,6 +78,8 @@ func (n *Node) connect(e env.Env) {
 	n.Desired.Subscribe(n.Alerting.RememberChange)
 	n.Desired.Subscribe(n.Shadows.PoliciesChanged)
 	n.Desired.Subscribe(n.Observer.PlanApplied)
+	n.Desired.Subscribe(n.History.PlanApplied)
+	n.Kubernetes.OnChange(n.History.AddPlan)
 
 	n.Protection.Connect(n.Dataplane.ActiveRules)
 	if n.Cluster != nil {

@@ -15,6 +15,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
 
+	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/detect/alerting"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/detect/delivery"
@@ -29,6 +30,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/node/features/shadow"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/features/tracing"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/learn/observe"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/learn/record"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/auditing"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/config"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/env"
@@ -59,6 +61,7 @@ type Node struct {
 	Dataplane    *dataplane.Manager
 	Protection   *protection.Survey
 	Attach       *attach.Handler
+	History      *record.Recorder
 	Observer     *observe.Observer
 	Shadows      *shadow.Tracker
 	Alerting     *alerting.Manager
@@ -101,6 +104,7 @@ func (n *Node) create(e env.Env) {
 	n.Attach = attach.New(e, n.Desired, n.Dataplane)
 
 	// These observe traffic, Kubernetes and the other nodes.
+	n.History = record.New(e, n.Desired)
 	n.Observer = observe.New(e, n.Desired, n.Setup, n.Dataplane)
 	n.Shadows = shadow.New(e, n.Desired, n.Dataplane, n.Observer)
 	n.Alerting = alerting.New(e, n.Alerts, n.Delivery, n.Desired, n.Setup, n.Dataplane, n.Observer)
@@ -118,7 +122,7 @@ func (n *Node) create(e env.Env) {
 	n.Query = query.New(query.Options{
 		Env: e, Pipeline: n.Alerts, Delivery: n.Delivery, Desired: n.Desired, Dataplane: n.Dataplane, Attach: n.Attach, Observer: n.Observer,
 		Shadows: n.Shadows, Alerting: n.Alerting, Kubernetes: n.Kubernetes, Cluster: n.Cluster, HTTP: n.HTTP, Protection: n.Protection,
-		Inventory: n.Inventory,
+		Inventory: n.Inventory, History: n.History,
 	})
 	n.PolicyStatus = policystatus.New(e, n.Desired, n.Protection, n.Shadows, n.Kubernetes)
 	n.Webhook = webhook.New(e, n.Desired, n.Kubernetes, n.HTTP, n.Query)
@@ -157,8 +161,12 @@ func (n *Node) Restore() error {
 	}
 	n.Alerting.Reevaluate() // later changes are compared with the policies under which the alerts were raised
 	n.Observer.NotePolicies()
+	before := n.Desired.Snapshot()
 	if err := n.Desired.LoadPolicyDir(); err != nil {
 		return fmt.Errorf("policyDir: %w", err)
+	}
+	if after := n.Desired.Snapshot(); after.Policies != before.Policies {
+		n.History.AddChange(api.RecordedChange{Number: after.Generation, Cause: desired.CauseFiles, Late: true}, before, after)
 	}
 	if err := n.Inventory.Restore(); err != nil {
 		return fmt.Errorf("inventoryDir: %w", err)

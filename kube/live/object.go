@@ -41,6 +41,10 @@ type Object struct {
 	// this generation. Both are false if Status lacks the condition.
 	Accepted, Refused bool
 
+	// Manager is the field manager that last wrote a policy or a Namespace, at the time Managed. Neither is part of Data.
+	Manager string
+	Managed time.Time
+
 	Seen time.Time // when a watch delivered it; zero if it came from a list
 
 	// Data is the encoded object, for [Restore].
@@ -98,6 +102,14 @@ func read(kind Kind, order []string, decode func(into any) error) (*item, error)
 	if kind == EndpointSlices {
 		return readSlice(decode)
 	}
+	if kind == Namespaces {
+		return readNamespace(decode)
+	}
+	return readTrimmed(kind, order, decode)
+}
+
+// readTrimmed decodes a Pod, a Namespace, a Node or a Service.
+func readTrimmed(kind Kind, order []string, decode func(into any) error) (*item, error) {
 	var t trimmed
 	if err := decode(&t); err != nil {
 		return nil, err

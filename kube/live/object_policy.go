@@ -40,6 +40,7 @@ func readPolicy(kind Kind, decode func(into any) error) (*item, error) {
 	if err := errors.Join(json.Unmarshal(marshal(withoutSpec(all)), &t), json.Unmarshal(all["metadata"], &metadata)); err != nil {
 		return nil, err
 	}
+	managedFields := metadata["managedFields"]
 	removeManagedMetadata(metadata)
 	delete(all, "status")
 	all["metadata"] = marshal(metadata)
@@ -53,6 +54,7 @@ func readPolicy(kind Kind, decode func(into any) error) (*item, error) {
 		return nil, fmt.Errorf("%s %s: %w", kind.One(), Key(t.Metadata.Namespace, t.Metadata.Name), err)
 	}
 	o := &Object{Kind: kind, Policy: text}
+	o.readManager(managedFields)
 	if kind.Native() {
 		status := t.Status
 		o.Generation = t.Metadata.Generation

@@ -30,6 +30,7 @@ func (b *Cluster) history(ctx context.Context, limit int) ([]api.Generation, err
 		return nil, err
 	}
 	h, err := b.daemon.ObjectHistory(ctx)
+	h.Changes = append(h.Changes, h.Earlier...)
 	more, _ := history.OfObjects(h, b.options.Scope()).List(limit) // this log is in memory, so listing it cannot fail
 	b.attribute(ctx, more, h.Changes)
 	list = append(list, more...)
@@ -91,7 +92,9 @@ func (b *Cluster) journalHistory(ctx context.Context, limit int) ([]api.Generati
 // historyWith returns the history that a number belongs to.
 func (b *Cluster) historyWith(ctx context.Context, number uint64) (history.Log, error) {
 	if number < history.FirstEntry {
-		return b.objectHistory(ctx)
+		h, err := b.daemon.ObjectHistory(ctx)
+		h.Changes = append(h.Changes, h.Earlier...)
+		return history.OfObjects(h, b.options.Scope()), err
 	}
 	matches := func(e history.Entry) bool { return e.Number == number }
 	j, err := b.findJournal(ctx, matches)

@@ -120,6 +120,10 @@ func sameItems[T comparable](a, b []T) bool {
 // only the versions that were replaced, so the result of an edit comes from the next one, or from the live object.
 func (b *Cluster) observedSince(ctx context.Context, n uint64) (entries []history.Entry, err error) {
 	h, err := b.daemon.ObjectHistory(ctx)
+	if slices.ContainsFunc(h.Earlier, func(c api.ObjectChange) bool { return c.Number == n }) {
+		return nil, api.Errorf(api.NotFound, "change %d cannot be undone, because the daemon has not followed all changes since; "+
+			"use the number in its message, if it has one, or apply the earlier manifests", n)
+	}
 	selected := func(namespace string) bool { return b.options.Scope() == "" || b.options.Scope() == namespace }
 	next := map[api.PolicyName]*object{}
 	for _, c := range h.Changes {

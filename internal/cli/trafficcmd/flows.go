@@ -3,113 +3,97 @@ package trafficcmd
 import (
 	"context"
 	"fmt"
-	"slices"
-	"strconv"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/history"
 )
 
 var verdicts = []string{"allow", "alert", "deny"}
 
 func (a *app) flows() *cobra.Command {
-	var q api.FlowQuery
+	var flags flowFlags
 	var follow bool
 	cmd := a.Listing(&cobra.Command{
 		Use:   "flows",
 		Short: "List the recent connections of all nodes, newest last",
-		Args:  cli.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			if q.Verdict != "" && !slices.Contains(verdicts, q.Verdict) {
-				return cli.Usage(cmd, "verdict %q: want allow, alert or deny", q.Verdict)
-			}
-			if follow {
-				a.RunUntilStopped()
-			}
-			service, err := a.SelectService(cmd.Context(), q.Service)
-			if err != nil {
-				return err
-			}
+		Long: `List the recorded connections of all nodes, newest last, with the rule and the change that decided them.
 
-			q := q // --watch runs the command again
-			q.Service = service
-			if follow {
-				return a.followFlows(cmd.Context(), q)
-			}
-			return a.listFlows(cmd.Context(), q)
-		},
+Without --since, the list has the newest 5000 rows of 24 hours. A row sums the equal connections of a few minutes.
+The table joins the reports of both ends; -o json, yaml and csv have both. The period and its gaps go to stderr.`,
+		Example: "  bulkhead flows --verdict deny\n  bulkhead flows --since 02:30 --until 03:30 --port 5432\n  bulkhead flows --since 7d -o csv",
+		Args:    cli.NoArgs,
+		RunE:    func(cmd *cobra.Command, _ []string) error { return a.runFlows(cmd, flags, follow) },
 	})
+	cli.AddOutputFormat(cmd, "csv")
 	f := cmd.Flags()
 	f.BoolVarP(&follow, "follow", "f", false, "stream new flows")
-	f.StringVar(&q.Service, "service", "", "only flows involving this service")
-	f.StringVar(&q.Verdict, "verdict", "", "only flows with this verdict: allow, alert or deny")
-	f.IntVar(&q.Limit, "limit", 0, "maximum number of recent flows (0 for all)")
+	f.StringVar(&flags.since, "since", "", "start of the period, such as 90m, 7d, 03:00 or 2026-01-31T03:00")
+	f.StringVar(&flags.until, "until", "", "end of the period, in the same forms (default: now)")
+	f.StringVar(&flags.Service, "service", "", "only flows involving this service")
+	f.StringVar(&flags.address, "address", "", "only flows involving this address or CIDR block")
+	f.StringVar(&flags.port, "port", "", "only flows to this port, such as 5432 or UDP/53")
+	f.StringVar(&flags.policy, "policy", "", "only flows that this policy decided")
+	f.StringVar(&flags.Verdict, "verdict", "", "only flows with this verdict: allow, alert or deny")
+	f.IntVar(&flags.Limit, "limit", 0, "maximum number of recent flows (0 for all)")
 	cli.Complete(cmd, "verdict", verdicts...)
 	a.CompleteServices(cmd, "service")
 	cmd.AddCommand(a.flowsExport(), a.flowsImport(), a.flowsForget())
 	return a.NodeFlag(cmd)
 }
 
-func (a *app) followFlows(ctx context.Context, q api.FlowQuery) error {
-	show := func(f api.Flow) error {
-		if !a.InNamespace(f.Client, f.Server, f.Workload) {
-			return nil
-		}
-		return a.PrintNext(f, func() string { return a.flowLine(f) })
+func (a *app) runFlows(cmd *cobra.Command, flags flowFlags, follow bool) error {
+	q, err := flags.query(time.Now())
+	switch {
+	case err != nil:
+		return cli.Usage(cmd, "%v", err)
+	case follow && flags.hasPeriod():
+		return cli.Usage(cmd, "--follow cannot be combined with --since or --until")
+	case follow:
+		a.RunUntilStopped()
 	}
-	if a.Output == "table" || a.Output == "wide" {
-		show = oncePerConnection(show)
+
+	selectService := a.SelectService
+	if flags.hasPeriod() {
+		selectService = a.SelectPastService
 	}
-	return a.Client().FollowFlows(a.Scope(ctx, a.WarnMissing), q, show)
+	if flags.Service, err = selectService(cmd.Context(), flags.Service); err != nil {
+		return err
+	}
+	if follow {
+		return a.followFlows(cmd.Context(), flags.FlowQuery, q)
+	}
+	q.Service = flags.Service
+	return a.listFlows(cmd.Context(), flags, q)
 }
 
-func (a *app) listFlows(ctx context.Context, q api.FlowQuery) error {
-	flows, err := cli.FromNodes(ctx, a.Env, func(ctx context.Context) ([]api.Flow, error) { return a.Client().Flows(ctx, q) })
+// followFlows streams the flows of q. It applies the further conditions itself, which older daemons would reject.
+func (a *app) followFlows(ctx context.Context, q api.FlowQuery, further api.RecordQuery) error {
+	further.Since, further.Verdict = time.Time{}, ""
+	filter, err := history.NewFilter(further, nil)
 	if err != nil {
 		return err
 	}
-	name := func(f api.Flow) string { return edgeArgs(f.Client, f.Server, f.Protocol, f.Port) }
-	connections := bothEnds(flows)
-	return cli.PrintList(a.Env, flows, connections, name, func() { a.flowTable(flows, connections) })
-}
 
-// flowTable prints a row for each connection. flows are the reports of both ends from which they were merged.
-func (a *app) flowTable(flows, connections []api.Flow) {
-	header := "TIME EVENT VERDICT CLIENT SERVER PORT COUNT REPORTED-BY RULE"
-	if a.Output == "wide" {
-		header += " APP-PROTOCOL PROCESS"
+	show := func(f api.Flow) error { return a.PrintNext(f, func() string { return a.flowLine(f) }) }
+	switch a.Output {
+	case "table", "wide":
+		show = oncePerConnection(show)
+	case "csv":
+		out := flowPrinter{app: a}
+		show = func(f api.Flow) error { return out.print([]api.Flow{f}, false) }
 	}
-	showNodes := a.Output == "wide" && slices.ContainsFunc(flows, func(f api.Flow) bool { return f.Node != flows[0].Node })
-	if showNodes {
-		header += " NODE"
-	}
-	var rows [][]string
-	for _, f := range connections {
-		workload := a.ShowWorkload(f.Workload, f.Client)
-		if workload == f.Workload {
-			workload = a.ShowWorkload(f.Workload, f.Server)
+	return a.Client().FollowFlows(a.Scope(ctx, a.WarnMissing), q, func(f api.Flow) error {
+		if !a.InNamespace(f.Client, f.Server, f.Workload) || !filter.Call(&f) {
+			return nil
 		}
-		row := []string{
-			cli.Clock(f.Time), eventText(f.Event), f.Verdict + cli.OnDenyText(f.Verdict, f.OnDeny),
-			f.Client, serverOf(f), cli.PortOf(f.Protocol, f.Port),
-			strconv.FormatUint(f.Count, 10), workload, f.Rule,
-		}
-		if a.Output == "wide" {
-			row = append(row, f.AppProtocol, processText(f.Process))
-		}
-		if showNodes {
-			row = append(row, f.Node)
-		}
-		rows = append(rows, row)
-	}
-	if len(rows) == 0 && !a.Watch {
-		fmt.Fprintln(a.Err, "no recent flows; for all learned connections, run: bulkhead graph")
-	}
-	a.Table(header, rows)
+		return show(f)
+	})
 }
 
 // edgeArgs formats an edge as the arguments of bulkhead explain.

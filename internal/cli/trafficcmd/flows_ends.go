@@ -10,9 +10,11 @@ import (
 // sameConnection is the maximum time between the reports of the two ends of a connection.
 const sameConnection = 2 * time.Second
 
-// bothEnds merges the client's and the server's report of each connection into one row.
-func bothEnds(flows []api.Flow) []api.Flow {
-	var out []api.Flow
+// sameRow replaces sameConnection for the rows of calls that continue, which each end polls at its own times.
+const sameRow = 35 * time.Second
+
+// bothEnds appends flows to out, and merges the client's and the server's report of each connection into one row.
+func bothEnds(out, flows []api.Flow) []api.Flow {
 	for _, f := range flows {
 		if i := otherEnd(out, f); i >= 0 {
 			out[i] = joinEnds(out[i], f)
@@ -26,18 +28,31 @@ func bothEnds(flows []api.Flow) []api.Flow {
 // otherEnd returns the index of the other end's recent report of a connection, or -1. The address and port may differ,
 // because the client may have dialed a Service.
 func otherEnd(flows []api.Flow, f api.Flow) int {
-	for i := len(flows) - 1; i >= 0 && f.Time.Sub(flows[i].Time) <= sameConnection; i-- {
+	for i := len(flows) - 1; i >= 0 && f.Time.Sub(flows[i].Time) <= sameRow; i-- {
 		other := flows[i]
 		if !oppositeDirections(other.Direction, f.Direction) {
 			continue // reported by the same end, or already merged
 		}
-		sameEnds := other.Client == f.Client && other.ClientIP == f.ClientIP && other.Server == f.Server
+		if f.Time.Sub(other.Time) > sameConnection && !(continues(f) && continues(other)) {
+			continue
+		}
+		sameServer := other.Server == f.Server || other.Backend == f.Server || other.Server == f.Backend
+		sameEnds := other.Client == f.Client && other.ClientIP == f.ClientIP && sameServer
 		translated := other.ServerIP != f.ServerIP
+		if translated && other.ServerWorkload != "" && f.ServerWorkload != "" {
+			continue // the client called another replica
+		}
 		if sameEnds && other.Protocol == f.Protocol && (other.Port == f.Port || translated) {
 			return i
 		}
 	}
 	return -1
+}
+
+// continues reports whether a recorded row comes from polling, and can have a counterpart at the other end.
+func continues(f api.Flow) bool {
+	stoppedAtClient := f.Direction == "egress" && f.Verdict == "deny"
+	return (f.Estimated || f.Open) && !f.Last.IsZero() && !stoppedAtClient
 }
 
 func oppositeDirections(a, b string) bool {
@@ -58,6 +73,7 @@ func joinEnds(a, b api.Flow) api.Flow {
 		out.OnDeny = client.OnDeny
 		out.Rule = client.Rule
 		out.Event = client.Event
+		out.Change, out.ChangedAt = client.Change, client.ChangedAt
 	}
 	out.Direction = "both"
 	out.Time = a.Time

@@ -22,7 +22,9 @@ func (a *app) flowsForget() *cobra.Command {
 
 A service that does not run is gone afterwards: exposure, totals and the map omit it, and rules that name it count
 as excess. Policies do not change, but "bulkhead policy generate" no longer keeps those rules. Calls that are still in
-use are learned again. To keep a copy, run "bulkhead flows export" first.`,
+use are learned again. To keep a copy, run "bulkhead flows export" first.
+
+The history is evidence, so it stays: "bulkhead flows" lists the calls until they expire.`,
 		Example:           "  bulkhead flows forget shop/old-cart\n  bulkhead flows forget --namespace preview-1234 --yes",
 		Args:              cli.ArgCount("at most one: SERVICE", 0, 1),
 		ValidArgsFunction: a.OneOf(a.ServiceNames),

@@ -37,7 +37,7 @@ func (a *app) top() *cobra.Command {
 		Long: `List the calls with the most traffic on all nodes, in bytes, new connections and denied connections per second.
 
 On a terminal, the list refreshes until you press Ctrl-C; use --watch=false to print it once. The daemon reads
-the kernel's counters every 10 seconds, so a shorter --interval shows spurious bursts.`,
+the kernel's counters every 10 seconds, so a shorter --interval shows spurious bursts, and the rates are estimates.`,
 		Args: cli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return s.printRates(cmd.Context()) },
 	})

@@ -1,6 +1,7 @@
 package history
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"strings"
@@ -21,7 +22,7 @@ const maxNamed = 3
 func OfObjects(h api.ObjectHistory, namespace string) Log {
 	m := &Memory{texts: map[Hash]string{}}
 	for _, c := range h.Changes {
-		g := Generation{Number: c.Number, Time: c.Time, Cause: state.SourceKubernetes, Who: "the Kubernetes API"}
+		g := Generation{Number: c.Number, Time: c.Time, Cause: state.SourceKubernetes, Who: cmp.Or(c.Who, "the Kubernetes API")}
 		for _, e := range c.Policies {
 			if namespace == "" || e.Namespace == namespace {
 				g.Changes = append(g.Changes, m.policyChange(e))
@@ -34,10 +35,42 @@ func OfObjects(h api.ObjectHistory, namespace string) Log {
 		}
 		if len(g.Changes)+len(g.Modes) > 0 {
 			g.Message = changedNames(&g)
+			if c.Late {
+				g.Message += " (found then; made earlier)"
+			}
 			m.List = append(m.List, g)
 		}
 	}
 	return Log{m, h.Since}
+}
+
+// WithRecorded sets Earlier from the recorded changes, which are given oldest first.
+func WithRecorded(h api.ObjectHistory, recorded []api.RecordedChange) api.ObjectHistory {
+	for _, r := range slices.Backward(recorded) {
+		listed := slices.ContainsFunc(h.Changes, func(c api.ObjectChange) bool { return c.Number == r.Number })
+		if r.Cause != state.SourceKubernetes || listed {
+			continue
+		}
+		if n := len(h.Earlier); n == 0 || h.Earlier[n-1].Number != r.Number {
+			h.Earlier = append(h.Earlier, api.ObjectChange{Number: r.Number, Late: r.Late})
+		}
+
+		c := &h.Earlier[len(h.Earlier)-1]
+		c.Time, c.Who = r.Time, cmp.Or(r.Who, c.Who)
+		for _, e := range r.Edits {
+			if e.Partial && e.What != "created" {
+				e.Before = "# too long to be recorded\n" // an empty text would mean that it was created
+			}
+			switch {
+			case e.Kind == api.EditModeLabel:
+				c.Modes = append(c.Modes, api.ModeEdit{ModeLabel: api.ModeLabel{Namespace: e.Namespace, Service: e.Name, Mode: e.After}, Before: e.Before})
+			case e.What != "" && e.What != "expired":
+				name := api.PolicyName{Kind: e.Kind, Namespace: e.Namespace, Name: e.Name}
+				c.Policies = append(c.Policies, api.PolicyEdit{PolicyName: name, Before: e.Before, Removed: e.What == "removed"})
+			}
+		}
+	}
+	return h
 }
 
 // changedNames lists the first few policies and modes that a generation changed.

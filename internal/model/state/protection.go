@@ -156,11 +156,16 @@ func (t *Table) Of(w *identity.Workload) api.Protection {
 	}
 	mode := t.DesiredMode(w)
 	set := t.State.SetOf(w.ID)
-	digest := t.digest.Of(set, w)
-	switch why := t.whyUnconfirmed(w, mode, digest); {
-	case why != "":
+	if why := t.whyUnconfirmed(w, mode, t.digest.Of(set, w)); why != "" {
 		return api.Protection{Status: api.ProtectionUnconfirmed, Reason: why}
-	case digest == 0:
+	}
+	return ProtectionBy(set, mode, w)
+}
+
+// ProtectionBy returns the status of a workload whose node has confirmed a set of policies and a mode.
+func ProtectionBy(set *policy.Set, mode policy.Mode, w *identity.Workload) api.Protection {
+	switch {
+	case len(set.About(w, policy.Ingress))+len(set.About(w, policy.Egress)) == 0:
 		return api.Protection{Status: api.ProtectionOpen, Reason: "no policy selects it"}
 	case !restricts(set, w):
 		return api.Protection{Status: api.ProtectionOpen, Reason: "its policies only allow, and do not isolate it"}

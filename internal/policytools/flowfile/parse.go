@@ -3,10 +3,12 @@ package flowfile
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/flow"
@@ -100,13 +102,19 @@ func (f *aggregator) addFlow(x *api.Flow) error {
 	if x.Event != "" && x.Event != "birth" && x.Event != "denied" {
 		return nil // spoofed and raw frames are not connections
 	}
+	if x.Folded { // it lacks the peer or the port
+		if m := (api.MissingNode{Node: x.Node, Reason: "it has summed the calls of a flood"}); !slices.Contains(f.Missing, m) {
+			f.Missing = append(f.Missing, m)
+		}
+		return nil
+	}
 	e := api.Edge{
 		Client:   x.Client,
 		Server:   x.Server,
 		Protocol: x.Protocol,
 		Port:     x.Port,
 		First:    x.Time,
-		Last:     x.Time,
+		Last:     cmp.Or(x.Last, x.Time),
 		Count:    max(x.Count, 1),
 	}
 	if x.Name != "" {

@@ -39,6 +39,8 @@ func (g *Graphs) Answer(r *http.Request) (any, error) {
 	switch route := r.Method + " " + r.URL.Path; {
 	case q.Has("follow"):
 		return nil, g.refuse("without them, use --watch instead of --follow")
+	case r.URL.Path == api.PathRecords:
+		return nil, g.refuse("without them, flows lists only the recent calls of your namespace, and selects only by --service and --verdict")
 	case q.Has("at") || oneNode:
 		return nil, g.refuse("without them, the answer cannot be limited to a node or a time")
 	case route == "GET "+api.PathGenerate:

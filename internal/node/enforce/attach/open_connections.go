@@ -48,16 +48,32 @@ func (h *Handler) learnAdopted(id string, before []procinfo.OpenConnection) {
 	h.learnOpen(id, slices.DeleteFunc(list, known), true)
 }
 
-// learnOpen reports open connections. They can last for days, and the flow log has only those that began after
+// OpenRecords returns the open connections of a workload without reporting them, and whether these are all.
+func (h *Handler) OpenRecords(id string) (records []flow.Record, complete bool) {
+	w := h.dataplane.Lookup(id)
+	if w == nil {
+		return nil, true
+	}
+	list, err := procinfo.OpenConnections(w.Record().NetNS)
+	return h.openRecords(id, list, false), err == nil || errors.Is(err, os.ErrNotExist) || w.Context().Err() != nil
+}
+
+func (h *Handler) learnOpen(id string, list []procinfo.OpenConnection, atAdoption bool) {
+	for _, r := range h.openRecords(id, list, atAdoption) {
+		h.dataplane.Report(id, r)
+	}
+}
+
+// openRecords converts open connections. They can last for days, and the flow log has only those that began after
 // adoption. If the direction or port of a connection is doubtful, it counts as use of a known edge, but creates no edge.
 //
 // A guessed direction is believed only at the adoption. Afterwards every real client is known, from that list or from the
 // flow log, so a new guess is a server that has closed its listener.
-func (h *Handler) learnOpen(id string, list []procinfo.OpenConnection, atAdoption bool) {
+func (h *Handler) openRecords(id string, list []procinfo.OpenConnection, atAdoption bool) (out []flow.Record) {
 	self := h.index.View().Workload(id)
 	w := h.dataplane.Lookup(id)
 	if self == nil || w == nil {
-		return // ended meanwhile
+		return nil // ended meanwhile
 	}
 	list = h.withOriginalClients(w, list)
 	now := h.now()
@@ -92,8 +108,9 @@ func (h *Handler) learnOpen(id string, list []procinfo.OpenConnection, atAdoptio
 		default:
 			continue // enforcement closes it
 		}
-		h.dataplane.Report(id, r)
+		out = append(out, r)
 	}
+	return out
 }
 
 // lacksListener reports whether the supposed server of a connection is a local workload that does not listen on its port.

@@ -83,6 +83,7 @@ type Hooks struct {
 	Ended           func(id string, r flow.Record)             // connections of a workload were ended
 	Sent            func(w Workload, v Volume)                 // a workload sent data in an interval
 	Changed         func(id string)                            // a workload was added to the index, updated or removed
+	Reconciled      func(id string)                            // the result of Confirmed may have changed
 	Listed          func(pod string) (inInventory, inAPI bool) // reports which sources know a pod
 	NetworksChanged func(ctx context.Context, w Workload)      // the container engine may have changed its networks
 	DockerStarting  func(time.Time) bool                       // reports whether dockerd did not respond yet at a time

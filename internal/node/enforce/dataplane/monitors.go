@@ -65,9 +65,12 @@ func (w *workload) createMonitors() {
 	}
 	w.tamper = tamper.New(w.scope, &dp.monitoring.tampering, tamperOwner{w})
 	w.usage = usage.New(w.scope, w.flowLog, usage.Sink{
-		Flow:     func(r flow.Record) { dp.Report(w.id, r) },
-		Sent:     func(v Volume) { dp.hooks.Sent(w, v) },
-		Overflow: func(n uint64) { dp.metrics.overflow.Add(n) },
+		Flow: func(r flow.Record) { dp.Report(w.id, r) },
+		Sent: func(v Volume) { dp.hooks.Sent(w, v) },
+		Overflow: func(n uint64) {
+			dp.metrics.overflow.Add(n)
+			w.overflow.Add(n)
+		},
 	})
 	w.probes = probes.New(w.scope, &dp.monitoring.probes)
 	// The usage monitor follows the log, because it recovers the flows that the log has missed.
@@ -145,6 +148,7 @@ func (w tamperOwner) CheckRules(sweep bool) *firewall.Drift {
 		w.mu.Lock()
 		w.state.Valid = false // the next reconcile writes the rules
 		w.mu.Unlock()
+		w.dp.hooks.Reconciled(w.id)
 		w.schedule("drift")
 	}
 	return drift

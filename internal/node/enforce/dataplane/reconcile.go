@@ -82,6 +82,7 @@ func (w *workload) prepareNode(g *nsHandle, f *facts, limits constraints, spec *
 // serve reconciles once for all waiting requests and returns a retry timer if that failed.
 func (w *workload) serve(ctx context.Context, g *nsHandle) <-chan time.Time {
 	r := w.takeRequests()
+	w.readOutgoingUsage(r)
 	err := w.reconcile(ctx, g, r.cause)
 	w.notify(g, r, err)
 	if err != nil && ctx.Err() == nil && !persists(err) {
@@ -125,6 +126,9 @@ func (w *workload) takeRequests() requests {
 // notify passes the result of a reconcile to the status, the metrics, the waiting callers and the monitors.
 func (w *workload) notify(g *nsHandle, r requests, err error) {
 	updated := w.recordResult(g, r, err)
+	if w.ctx.Err() == nil {
+		w.dp.hooks.Reconciled(w.id)
+	}
 	w.dp.netlinkErrors.Count(telemetry.NetlinkRules, err)
 	if updated {
 		w.dp.metrics.updates.Observe(time.Since(r.since).Seconds())

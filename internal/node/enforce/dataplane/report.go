@@ -5,7 +5,9 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/bulkhead-firewall/bulkhead/internal/model/resolve"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
+	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
 // maxLag is how long a workload may be behind, for example on a change of its peers, before its rules are unconfirmed.
@@ -23,19 +25,7 @@ func (dp *Manager) ActiveRules() state.Report {
 		}
 		active := w.Active()
 		rules := state.Rules{Mode: active.Spec.Mode}
-		shouldBeIsolated := now.SetOf(w.id) != now.Policies.Set
-		switch lag := w.lag(); {
-		case active.err != nil:
-			rules.Problem = "its rules do not match policy: " + active.err.Error()
-		case !active.Valid || active.policies == nil:
-			rules.Problem = "its rules are not active yet"
-		case now.UnreadableFor(w.id) != "":
-			rules.Problem = "the daemon cannot read " + now.UnreadableFor(w.id)
-		case active.isolated != shouldBeIsolated: // only this node knows which of its workloads should be quarantined
-			rules.Problem = "a change of its quarantine is not active yet"
-		case lag > maxLag:
-			rules.Problem = fmt.Sprintf("its rules are %s behind", lag.Round(time.Second))
-		default:
+		if rules.Problem = w.problem(active, now); rules.Problem == "" {
 			rules.Policies = digest.Of(active.policies, indexed)
 		}
 		if active.isolated {
@@ -44,6 +34,72 @@ func (dp *Manager) ActiveRules() state.Report {
 		out.Workloads[state.RulesKey(indexed)] = rules
 	}
 	return out
+}
+
+// problem explains why the active rules of a workload cannot be confirmed, or returns "".
+func (w *workload) problem(active activeRules, now *state.State) string {
+	shouldBeIsolated := now.SetOf(w.id) != now.Policies.Set
+	switch why, lag := w.fault(active, now), w.lag(); {
+	case why != "":
+		return why
+	case active.isolated != shouldBeIsolated: // only this node knows which of its workloads should be quarantined
+		return "a change of its quarantine is not active yet"
+	case lag > maxLag:
+		return fmt.Sprintf("its rules are %s behind", lag.Round(time.Second))
+	}
+	return ""
+}
+
+// fault is like problem, but ignores a change that is on its way.
+func (w *workload) fault(active activeRules, now *state.State) string {
+	switch {
+	case active.err != nil:
+		return "its rules do not match policy: " + active.err.Error()
+	case !active.Valid || active.policies == nil:
+		return "its rules are not active yet"
+	case now.UnreadableFor(w.id) != "":
+		return "the daemon cannot read " + now.UnreadableFor(w.id)
+	}
+	return ""
+}
+
+// Confirmed describes the rules that the kernel has for a workload, for the history.
+type Confirmed struct {
+	Policies    *policy.Set // nil only with a Problem
+	Mode        policy.Mode
+	Quarantined bool
+	Problem     string
+	Losses      uint64 // flow records that were lost or did not fit into a set, since the daemon started
+}
+
+// Confirmed returns the rules of a workload, or false before the first attempt to write them.
+func (dp *Manager) Confirmed(id string) (Confirmed, bool) {
+	w := dp.lookup(id)
+	if w == nil {
+		return Confirmed{}, false
+	}
+	active := w.Active()
+	c := Confirmed{active.policies, active.Spec.Mode, active.isolated, w.fault(active, dp.desired.Snapshot()), w.overflow.Load()}
+	if c.Problem == "" && w.lag() > maxLag {
+		c.Problem = "its rules are behind"
+	}
+	if reader := w.flowLog.Reader(); reader != nil {
+		stats := reader.Stats()
+		c.Losses += stats.Lost + stats.Doubtful
+	}
+	return c, active.policies != nil || active.err != nil
+}
+
+// readOutgoingUsage reads the counters before the policies or the mode of a workload change, so that the history
+// attributes them to the rules that counted them.
+func (w *workload) readOutgoingUsage(r requests) {
+	me := r.wanted.View.Workload(w.id)
+	if me == nil || r.before.policies == nil {
+		return
+	}
+	if r.wanted.ModeOf(resolve.PodPeer(me)) != r.before.Spec.Mode || !r.wanted.SetOf(w.id).SameFor(r.before.policies, me) {
+		w.usage.Read()
+	}
 }
 
 // lag returns the age of the oldest change that the workload has not applied.

@@ -75,6 +75,7 @@ type workload struct {
 	basis        atomic.Pointer[basis]            // nil until the first compilation
 	denials      atomic.Pointer[sharedDenials]    // nil before the first reconcile
 	copies       atomic.Int64                     // CIDRs of large groups in the active rules
+	overflow     atomic.Uint64                    // packets that found a set of peers full
 	formed       formedSources
 	deniedPeers  deniedPeers
 	needsPolling atomic.Bool   // the goroutine has something to check every second

@@ -12,8 +12,8 @@ func (ob *Observer) Speaks(k flow.Key, now flow.Application) (was flow.Applicati
 	return ob.Graph.Speaks(k, now, appproto.Same)
 }
 
-// withAppProtocols adds the application protocol of its edge to each flow.
-func (ob *Observer) withAppProtocols(list []api.Flow) []api.Flow {
+// WithAppProtocols adds the application protocol of its edge to each flow.
+func (ob *Observer) WithAppProtocols(list []api.Flow) []api.Flow {
 	type edge struct {
 		client, server, protocol string
 		port                     uint16
@@ -26,7 +26,9 @@ func (ob *Observer) withAppProtocols(list []api.Flow) []api.Flow {
 	}
 	for i := range list {
 		f := &list[i]
-		f.AppProtocol = protocols[edge{f.Client, f.Server, f.Protocol, f.Port}]
+		if f.AppProtocol == "" {
+			f.AppProtocol = protocols[edge{f.Client, f.Server, f.Protocol, f.Port}]
+		}
 	}
 	return list
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/desired"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/learn/record"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -18,12 +19,15 @@ func (ob *Observer) HandleEnded(id string, r flow.Record) {
 	client := view.ResolveClient(c.Workload, view.Peer(r.Client))
 	server := view.PeerFor(c.Workload, view.Peer(r.Server))
 	c.Client, c.Server = reportingEnd(c.Workload, &r, client, server)
-	c.Decision = state.At(view).Decide(policy.Connection{Client: c.Client, Server: c.Server, Protocol: r.Protocol, Port: r.Port})
+	conn := policy.Connection{Client: c.Client, Server: c.Server, Protocol: r.Protocol, Port: r.Port}
+	c.Decision = state.At(view).Decide(conn)
 	c.Client, _ = ob.formerOwner(c.Client, &r)
 	c.Server, _ = ob.formerOwner(c.Server, &r)
 	row := flowRow(&c)
 	row.Event = "ended"
-	ob.flows.Add(row)
+	ob.flows.Add(ob.hooks.History.Add(&record.Call{
+		Row: row, Record: r, Workload: c.Workload, Connection: conn, State: state.At(view), Decision: c.Decision.Side(r.Direction),
+	}))
 	ob.log.Info("connections ended", "workload", row.Workload, "client", row.ClientIP, "server", row.ServerIP, "proto", row.Protocol,
 		"port", r.Port, "count", r.Count, "reason", c.Decision.Side(r.Direction).Reason)
 }

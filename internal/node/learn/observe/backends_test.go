@@ -21,7 +21,7 @@ func TestCallToService(t *testing.T) {
 	n := nodetest.New(t, t.TempDir(), &now)
 	n.Health.SetUnready("")
 	reported := 0
-	n.Observer.Connect(observe.Hooks{Cluster: n.Cluster, Counted: n.Shadows.Count, Report: func(alert.Case, policy.Connection) { reported++ }})
+	n.Observer.Connect(observe.Hooks{Cluster: n.Cluster, History: n.History, Counted: n.Shadows.Count, Report: func(alert.Case, policy.Connection) { reported++ }})
 	n.Index.SetServices([]identity.KubeService{{Namespace: "shop", Name: "front", Selector: identity.Labels{"app": "api"},
 		Addrs: []netip.Addr{vip}, Ports: []identity.ServicePort{{Port: 80}}}})
 	for i, name := range []string{"job", "next", "stable"} {

@@ -1,9 +1,7 @@
 package observe
 
 import (
-	"cmp"
 	"context"
-	"strings"
 
 	"github.com/bulkhead-firewall/bulkhead/alert"
 	"github.com/bulkhead-firewall/bulkhead/api"
@@ -18,7 +16,7 @@ import (
 // Flows returns the recent flows of this node, newest last. See [feed.Feed.Last] for the cursors.
 func (ob *Observer) Flows(q api.FlowQuery, after *feed.Cursor) ([]api.Flow, feed.Cursor) {
 	flows, end := ob.flows.Last(q.Limit, after, ob.matches(q))
-	return ob.withAppProtocols(flows), end
+	return ob.WithAppProtocols(flows), end
 }
 
 // FollowFlows streams matching flows until ctx ends.
@@ -40,10 +38,10 @@ var eventNames = [...]string{
 	flow.Denied:        "denied",
 	flow.Spoof:         "spoof",
 	flow.Raw:           "raw",
-	flow.Usage:         "usage",
+	flow.Usage:         "birth", // further connections
 }
 
-// flowRow converts a case for `bulkhead flows`.
+// flowRow converts a case for `bulkhead flows`. The history adds the mode and the rule.
 func flowRow(c *alert.Case) api.Flow {
 	r := &c.Record
 	row := api.Flow{
@@ -69,9 +67,29 @@ func flowRow(c *alert.Case) api.Flow {
 		row.Name = c.Names[0]
 	}
 	row.Process = apirow.Process(c.Process)
-	side := c.Decision.Side(c.Record.Direction)
-	row.Rule = cmp.Or(side.Rule, strings.Join(side.Policies, ", "))
+	row.AppProtocol = c.Sighting.Application.Name
+	row.ClientWorkload, row.ServerWorkload = workloadName(c.Client), workloadName(c.Server)
+	row.Estimated = r.Event == flow.Usage || r.Repeat || !r.CountedSince.IsZero() || r.Late
+	if r.Activity > 0 {
+		row.Open, row.Estimated = true, false
+	}
+
+	if len(c.Backends) > 0 && c.Backends[0].Workload != nil {
+		if service := c.Backends[0].Workload.Service.String(); service != row.Server {
+			row.Backend = service
+		}
+		if port := c.Backends[0].Port; port != row.Port {
+			row.BackendPort = port
+		}
+	}
 	return row
+}
+
+func workloadName(p identity.Peer) string {
+	if p.Workload == nil {
+		return ""
+	}
+	return p.Workload.Namespace + "/" + p.Workload.Name
 }
 
 func addrText(p identity.Peer) string {

@@ -156,7 +156,7 @@ func (s *scene) trace(out *strings.Builder, records []flow.Record) {
 			c.Sighting.Key, c.Record.Event, c.Outcome(), c.ClientMode, c.ServerMode, c.Sighting.New, c.Known, c.Baseline.Name,
 			!c.Worked.IsZero(), c.Answer, c.Elsewhere, c.Repeat)
 	}
-	s.Observer.Connect(observe.Hooks{Cluster: s.Cluster, Counted: counted, Report: report})
+	s.Observer.Connect(observe.Hooks{Cluster: s.Cluster, History: s.History, Counted: counted, Report: report})
 	_, before := s.Observer.Flows(api.FlowQuery{}, nil)
 	s.now = s.now.Add(time.Second)
 	s.handle(records...)

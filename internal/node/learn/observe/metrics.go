@@ -29,6 +29,7 @@ func (ob *Observer) Collectors() []prometheus.Collector {
 			telemetry.Single(func() int { return ob.Graph.Stats().Edges })),
 		telemetry.Counter("bulkhead_connections_total",
 			"New connections and denied attempts; one between two workloads counts at each end. "+
+				"Repeated ones are estimated. "+
 				"Verdict alert: policy would deny it, but the mode lets it pass.",
 			ob.readConnections, "direction", "verdict"),
 		telemetry.Counter("bulkhead_guard_drops_total",
@@ -39,7 +40,10 @@ func (ob *Observer) Collectors() []prometheus.Collector {
 
 func (ob *Observer) count(r *flow.Record) {
 	c := &ob.counters
-	n := max(r.Count, 1)
+	n := r.Count
+	if r.Event != flow.Usage {
+		n = max(n, 1)
+	}
 	verdict := r.Verdict
 	if r.Event == flow.Denied {
 		verdict = policy.Deny

@@ -21,6 +21,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/netsetup"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/procinfo"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/learn/learned"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/learn/record"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/auditing"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/config"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/env"
@@ -70,6 +71,7 @@ type Observer struct {
 type Hooks struct {
 	Cluster   EdgeExchange
 	Manifests Manifests
+	History   *record.Recorder
 	// Declared returns the servers that the containers of Docker and Podman name.
 	Declared func(context.Context) ([]declared.Reference, error)
 	// LearnOpen passes the open connections of local workloads to HandleRecord, and describes any failures.

@@ -6,16 +6,16 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/alert"
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
-	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/desired"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// report passes an event on to the counters, to alerting and to the list of flows.
+// report passes an event on to the counters, the history, alerting and the live flows.
 func (ob *Observer) report(e *Event, findings Findings) {
 	if e.counted {
 		ob.hooks.Counted(e.observation())
 	}
-	if e.Record.Event != flow.Usage && e.ends != retryToEnded {
+	row := ob.remember(e)
+	if e.ends != retryToEnded {
 		ob.count(&e.Record)
 	}
 	for _, a := range findings.Alerts {
@@ -29,13 +29,8 @@ func (ob *Observer) report(e *Event, findings Findings) {
 	if !ob.openMissed(&c) && e.ends != retryToEnded && !refusedByProxy(e.view, &c) {
 		ob.reportCase(&c, e.Connection())
 	}
-	row := flowRow(&c)
 	if e.ends != running {
-		row.Rule = endedNote
 		ob.noteRetry(e.id, &e.Record)
-	}
-	if e.Kind == flow.Denied { // by the end that reports it
-		row.OnDeny = desired.DenyAction(ob.cfg.OnDeny, e.Decision.Side(e.Record.Direction), e.Record.Direction, policy.Enforce)
 	}
 	ob.flows.Add(row)
 }

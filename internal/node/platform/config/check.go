@@ -38,6 +38,7 @@ func (c Config) check(name string) error {
 		reject("logLevel", "%s", err)
 	}
 	c.Alerts.check(reject)
+	c.History.check(reject)
 	c.Cluster.check(c.Node, reject)
 	c.Kubernetes.check(reject)
 	c.UI.check(reject)

@@ -58,6 +58,7 @@ type Config struct {
 	AlertLog           string                    // alertLog: file of alerts, one JSON object per line; "" disables it
 	AlertLogSize       int64                     // alertLogSize: MiB at which the alert log is rotated
 	Alerts             Alerts                    // alerts: parameters of detection
+	History            History                   // history: the record of calls, changes and protection in stateDir
 	Sinks              []sink.Config             // sinks: receivers of alerts
 	Responses          []Response                // responses: automatic responses to alerts
 	Traces             CollectorURL              // traces: URL of an OpenTelemetry collector for traces of policy changes
@@ -102,6 +103,7 @@ func Default() Config {
 		NRI:                defaultNRI,
 		AlertLog:           "/var/log/bulkhead/alerts.jsonl",
 		AlertLogSize:       64,
+		History:            History{Days: 30, Size: 256, Interval: 5 * time.Minute},
 		LogLevel:           "info",
 		Holder:             holdercmd.DefaultSocket,
 	}
@@ -138,6 +140,7 @@ func (c *Config) fields() map[string]any {
 		"alertLog":           &c.AlertLog,
 		"alertLogSize":       &c.AlertLogSize,
 		"alerts":             &c.Alerts,
+		"history":            &c.History,
 		"metrics":            &c.Metrics,
 		"traces":             &c.Traces,
 		"sinks":              &c.Sinks,

@@ -99,6 +99,8 @@ func decode(name, key string, value *yaml.Node, target any) []error {
 		*t = decodeList(value, decodeOne, func(k PublicKey) PublicKey { return k })
 	case *Alerts:
 		return decodeAlerts(name, key, value, t)
+	case *History:
+		return decodeHistory(name, key, value, t)
 	case *[]Response:
 		return decodeResponses(name, key, value, t)
 	case *[]sink.Config:

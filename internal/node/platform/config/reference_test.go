@@ -29,6 +29,7 @@ func TestConfigReference(t *testing.T) {
 		{"cluster.go", "Cluster", "cluster.", cluster},
 		{"kubernetes.go", "Kubernetes", "kubernetes.", Kubernetes{}},
 		{"ui.go", "UI", "ui.", UI{}},
+		{"history.go", "History", "history.", Default().History},
 		{"../../../../alert/sink/sink.go", "Config", "sinks[].", sink.Config{Format: sink.FormatAlert, Severity: alert.Low}},
 		{"responses.go", "Response", "responses[].", Response{Severity: alert.High, For: 10 * time.Minute}},
 	} {

@@ -7,6 +7,7 @@
 package query
 
 import (
+	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/detect/alerting"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/detect/delivery"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/attach"
@@ -15,7 +16,9 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/protection"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/features/shadow"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/learn/observe"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/learn/record"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/env"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/fanout"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/serve/httpserve"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/share/cluster"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/share/kubesync"
@@ -24,7 +27,8 @@ import (
 // Service serves API calls.
 type Service struct {
 	Options
-	calls calls
+	calls   calls
+	records *fanout.Call[api.RecordQuery, api.Records]
 }
 
 // Options are the dependencies of the [Service].
@@ -36,6 +40,7 @@ type Options struct {
 	Dataplane  *dataplane.Manager
 	Attach     *attach.Handler
 	Observer   *observe.Observer
+	History    *record.Recorder
 	Shadows    *shadow.Tracker
 	Alerting   *alerting.Manager
 	Kubernetes *kubesync.API
@@ -49,5 +54,6 @@ type Options struct {
 func New(o Options) *Service {
 	q := &Service{Options: o}
 	q.registerCalls()
+	q.registerRecords()
 	return q
 }

@@ -1,14 +1,17 @@
 package kubesync
 
 import (
+	"cmp"
 	"context"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/desired"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/store"
+	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
 	"github.com/bulkhead-firewall/bulkhead/kube/live"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -20,6 +23,8 @@ const (
 
 	// sameChange is the longest pause between the edits of one change. kubectl writes objects one by one.
 	sameChange = 500 * time.Millisecond
+	// recentWrite is the longest time from a write to its watch event, including the difference between clocks.
+	recentWrite = 5 * time.Second
 )
 
 // history keeps the earlier versions of objects in memory, because the API server does not. The plugin uses them to
@@ -31,6 +36,8 @@ type history struct {
 	sizes   []int              // of each change, in bytes
 	last    time.Time          // of the latest edit
 	edited  map[string]bool    // the objects of the latest change, by objectKey
+
+	recorded func(*desired.Plan, api.RecordedChange) // see OnChange
 }
 
 // History returns the recent changes to policies and mode labels. A change is recorded after it becomes active, so
@@ -49,8 +56,27 @@ func (k *API) History(ctx context.Context) api.ObjectHistory {
 	return out
 }
 
+// OnChange sets the function that receives each mirrored plan, with its number and author. Call it before Run.
+func (k *API) OnChange(f func(*desired.Plan, api.RecordedChange)) {
+	if k != nil {
+		k.history.recorded = f
+	}
+}
+
+// managersOf names the field managers that have just written some objects. A write that only removes fields leaves no
+// entry, so an older entry is not its author.
+func managersOf(keys map[string]bool, objects map[string]*live.Object) string {
+	var names []string
+	for key := range keys {
+		if o := objects[key]; o != nil && o.Manager != "" && o.Seen.Sub(o.Managed).Abs() < recentWrite {
+			names = append(names, o.Manager)
+		}
+	}
+	return strings.Join(ordered.Union(names), ", ")
+}
+
 // record adds the edits of a mirrored plan. If one of them was discovered by listing objects instead of by a watch
-// event, its time and order are unknown. The history is then discarded and starts again.
+// event, its time and order are unknown. No rollback can then cross it.
 func (h *history) record(p *desired.Plan, objects map[string]*live.Object, now time.Time) {
 	policies, modes := p.ObjectEdits()
 	keys := map[string]bool{}
@@ -70,6 +96,7 @@ func (h *history) record(p *desired.Plan, objects map[string]*live.Object, now t
 	for key := range keys {
 		if o := objects[key]; o != nil && o.Seen.IsZero() { // it comes from a list
 			h.since = h.nextNumber(now) - 1
+			h.recorded(p, api.RecordedChange{Number: h.since, Late: true})
 			h.changes = nil
 			h.sizes = nil
 			return
@@ -85,6 +112,9 @@ func (h *history) record(p *desired.Plan, objects map[string]*live.Object, now t
 	c := &h.changes[latest]
 	c.Policies = append(c.Policies, policies...)
 	c.Modes = append(c.Modes, modes...)
+	who := managersOf(keys, objects)
+	c.Who = cmp.Or(c.Who, who)
+	h.recorded(p, api.RecordedChange{Number: c.Number, Who: who})
 	h.last = now
 	h.sizes[latest] += size
 	for key := range keys {

@@ -1,0 +1,150 @@
+package trafficcmd
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/cli"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/history"
+)
+
+// Without --since, flows lists the newest recentRows of recentPeriod.
+const (
+	recentPeriod = 24 * time.Hour
+	recentRows   = 5000
+)
+
+// flowFlags are the flags that select flows.
+type flowFlags struct {
+	api.FlowQuery
+	since, until, address, port, policy string
+}
+
+func (f flowFlags) hasPeriod() bool { return f.since != "" || f.until != "" }
+
+// query validates the flags.
+func (f flowFlags) query(now time.Time) (q api.RecordQuery, err error) {
+	q = api.RecordQuery{Kind: api.RecordCalls, Verdict: f.Verdict, Address: f.address, Policy: f.policy, Limit: f.Limit}
+	if f.since != "" {
+		if q.Since, err = history.ParseTime(f.since, now); err != nil {
+			return q, fmt.Errorf("--since %w", err)
+		}
+		if q.Since.After(now) {
+			return q, fmt.Errorf("--since %q: in the future", f.since)
+		}
+	}
+	if f.until != "" {
+		if q.Until, err = history.ParseEnd(f.until, q.Since, now); err != nil {
+			return q, fmt.Errorf("--until %w", err)
+		}
+		if !q.Until.Before(now) {
+			q.Until = time.Time{}
+		}
+	}
+	if f.since == "" {
+		q.Since, q.Limit = cmp.Or(q.Until, now).Add(-recentPeriod), cmp.Or(q.Limit, recentRows)
+	}
+	q.Newest = q.Limit > 0
+
+	if f.port != "" {
+		if q.Protocol, q.Port, err = parsePortFilter(f.port); err != nil {
+			return q, err
+		}
+	}
+	if strings.Count(q.Policy, "/") > 1 || strings.ContainsAny(q.Policy, " ,") {
+		return q, fmt.Errorf("--policy %q: want NAME or NAMESPACE/NAME", q.Policy)
+	}
+	_, err = history.NewFilter(q, nil)
+	return q, err
+}
+
+// parsePortFilter parses 53, UDP/53 or 53/udp. A number alone matches every protocol.
+func parsePortFilter(text string) (protocol string, port uint16, err error) {
+	invalid := fmt.Errorf("--port %q: want a number from 1 to 65535, or one with its protocol, such as UDP/53", text)
+	number, name, both := strings.Cut(text, "/")
+	if both {
+		if _, err := strconv.Atoi(name); err == nil {
+			number, name = name, number
+		}
+		p, err := identity.ParseProtocol(strings.ToUpper(name))
+		if err != nil || name == "" {
+			return "", 0, invalid
+		}
+		protocol = p.String()
+	}
+	n, err := strconv.ParseUint(number, 10, 16)
+	if err != nil || n == 0 {
+		return "", 0, invalid
+	}
+	return protocol, uint16(n), nil
+}
+
+// listFlows prints the recorded calls. Without a limit it prints them page by page, in constant memory.
+func (a *app) listFlows(ctx context.Context, flags flowFlags, q api.RecordQuery) error {
+	out := flowPrinter{app: a, dated: flags.hasPeriod()}
+	notes := flowNotes{since: q.Since, until: cmp.Or(q.Until, time.Now())}
+	var rows []api.Flow
+	for {
+		page, err := a.readCalls(ctx, q, &notes)
+		if q.Page.IsZero() && (api.HasCode(err, api.NotFound) || api.HasCode(err, api.Denied)) {
+			return a.listRecent(ctx, flags, err)
+		}
+		if err != nil {
+			return err
+		}
+
+		rows = append(page.Calls, rows...) // earlier pages remain only if they are newer
+		done := page.Next.IsZero()
+		if q.Newest && len(rows) >= q.Limit {
+			notes.limited = !done || len(rows) > q.Limit
+			rows, done = rows[len(rows)-q.Limit:], true
+		}
+		if done || !q.Newest {
+			notes.addRows(rows)
+			if err := out.print(rows, done); err != nil {
+				return err
+			}
+			rows = nil
+		}
+		if done {
+			a.printNotes(&notes)
+			return nil
+		}
+		q.Page = page.Next
+	}
+}
+
+// readCalls returns a page with the calls of the selected namespace, and notes what it lacks.
+func (a *app) readCalls(ctx context.Context, q api.RecordQuery, notes *flowNotes) (api.Records, error) {
+	if !q.Page.IsZero() {
+		q.Limit = 0 // the first page was not enough, so read whole ones
+	}
+	page, coverage, err := cli.Gather(ctx, a.Env, func(ctx context.Context) (api.Records, error) { return a.Client().Records(ctx, q) })
+	page.Calls = slices.DeleteFunc(page.Calls, func(f api.Flow) bool { return !a.InNamespace(f.Client, f.Server, f.Workload) })
+	page.Gaps = slices.DeleteFunc(page.Gaps, func(g api.Gap) bool { return g.Service != "" && !a.InNamespace(g.Service) })
+	notes.addPage(page, coverage)
+	return page, err
+}
+
+// listRecent prints the recent flows of an older daemon, or of a team's namespace. refused is the error of the history.
+func (a *app) listRecent(ctx context.Context, flags flowFlags, refused error) error {
+	flows, err := cli.FromNodes(ctx, a.Env, func(ctx context.Context) ([]api.Flow, error) { return a.Client().Flows(ctx, flags.FlowQuery) })
+	switch {
+	case err != nil:
+		return err
+	case flags == flowFlags{FlowQuery: flags.FlowQuery}:
+		out := flowPrinter{app: a}
+		return out.print(flows, true)
+	case api.HasCode(refused, api.Denied):
+		return refused
+	}
+	return errors.New("the daemon keeps no history, which --since, --until, --address, --port and --policy need; upgrade it")
+}

@@ -1,0 +1,55 @@
+package observe
+
+import (
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/flow"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/desired"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/learn/record"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// remember adds an event to the history, and returns its row.
+func (ob *Observer) remember(e *Event) api.Flow {
+	c := ob.recorded(e)
+	return ob.hooks.History.Add(&c)
+}
+
+// recorded converts an event for the history.
+func (ob *Observer) recorded(e *Event) record.Call {
+	c := e.Case()
+	row := flowRow(&c)
+	side := e.Decision.Side(e.Record.Direction)
+	if e.ends != running {
+		row.Rule = endedNote
+	}
+	if e.Kind == flow.Denied { // by the end that reports it
+		row.OnDeny = desired.DenyAction(ob.cfg.OnDeny, side, e.Record.Direction, policy.Enforce)
+	}
+	return record.Call{Row: row, Record: e.Record, Workload: e.Workload, Connection: e.Connection(), State: e.State, Decision: side}
+}
+
+// OpenCalls names the ends of the open connections of a workload. It neither learns them nor raises alerts.
+func (ob *Observer) OpenCalls(id string, open []flow.Record) (out []record.Call) {
+	for _, r := range open {
+		call := ob.identify(id, r)
+		if call.ends != running {
+			continue
+		}
+
+		// A connection whose direction is doubtful counts only if its edge is known.
+		key := call.key()
+		if len(call.Backends) > 0 {
+			key.Server = flow.EndOf(identity.Peer{Kind: identity.Pod, Workload: call.Backends[0].Workload})
+			key.Port = call.Backends[0].Port
+		}
+		if r.Event == flow.Usage && len(call.names) == 0 && !ob.Graph.Answered(key) {
+			continue
+		}
+
+		state := ob.desired.Snapshot().At(call.view)
+		ruling := Ruling{State: state, Decision: evaluate(state, &call)}
+		out = append(out, ob.recorded(&Event{call, ruling, Lesson{Kind: flow.NewConnection}}))
+	}
+	return out
+}

@@ -1,0 +1,196 @@
+package record
+
+import (
+	"cmp"
+	"maps"
+	"net/netip"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/flow"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/resolve"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/desired"
+	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// Call is a flow record with its ends.
+type Call struct {
+	Row        api.Flow // without the mode, and without a rule unless no policy is responsible
+	Record     flow.Record
+	Workload   *identity.Workload // the reporting end; nil if it is gone
+	Connection policy.Connection
+	State      *desired.Snapshot
+	Decision   policy.SideDecision // of the reporting end in State
+}
+
+// Add records a call. It returns the row with the mode and the rule that applied to the packets.
+func (r *Recorder) Add(c *Call) api.Flow {
+	e := r.attribute(c)
+	live := e.Flow
+	live.Time, live.Last = c.Row.Time, time.Time{}
+
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if w := r.workloads[c.Record.Workload]; w != nil && c.Record.Protocol == identity.TCP && c.Record.Verdict != policy.Deny {
+		w.idle = false
+	}
+	r.addLocked(e, c.Workload)
+	return live
+}
+
+// addLocked adds a call to the batch, and returns its row or nil.
+func (r *Recorder) addLocked(e entry, reporter *identity.Workload) *entry {
+	if !r.enabled() {
+		return nil
+	}
+	row := r.calls.add(&e)
+	if row == nil || row.Folded {
+		gap := api.Gap{Time: e.Time, Last: e.Last, Reason: api.GapFolded, Affects: api.RecordCalls, Count: e.Count}
+		if row == nil {
+			gap.Reason = api.GapLost
+		}
+		r.addGapLocked(gapOf(reporter, gap))
+	}
+	return row
+}
+
+// attribute returns the row of a call under the rules that decided it.
+func (r *Recorder) attribute(c *Call) entry {
+	e := entry{Flow: c.Row, outside: c.Connection.Client.Workload == nil}
+	if c.Record.Direction != policy.Ingress {
+		e.outside = c.Connection.Server.Kind != identity.Pod && c.Connection.Server.Kind != identity.VIP
+	}
+	e.Node = r.env.Config.Node
+	e.Last = stamp(c.Record.Time)
+	e.Time = ordered.Earlier(stamp(cmp.Or(c.Record.CountedSince, c.Record.Time)), e.Last)
+	if c.Workload == nil {
+		return e
+	}
+
+	candidates := r.candidates(c)
+	e.Mode, e.epoch = candidates[0].mode.String(), candidates[0].epoch
+	if e.Rule != "" || c.Record.Direction == 0 || c.Record.Event == flow.Spoof || c.Record.Event == flow.Raw {
+		return e
+	}
+
+	// The kernel's verdict is the fact. If no candidate explains it, the row names no rule.
+	for _, rules := range candidates {
+		side := c.Decision
+		if rules.set != c.State.SetOf(c.Workload.ID) {
+			side = rules.set.EvaluateSide(c.State.View, c.Connection, c.Record.Direction)
+		}
+		if side.Under(rules.mode) == c.Record.Verdict {
+			e.decidedBy(rules, side)
+			e.subject = &question{c.Workload, c.Connection, c.Record.Direction, rules.mode, c.Record.Verdict, rules.quarantined}
+			break
+		}
+	}
+	return e
+}
+
+// candidates returns the rules that may have decided a call, the likeliest first. A record can arrive after its rules
+// were replaced, or before new ones are confirmed.
+func (r *Recorder) candidates(c *Call) []rules {
+	set := c.State.SetOf(c.Workload.ID)
+	next := rules{set: set, mode: c.State.ModeOf(resolve.PodPeer(c.Workload)), quarantined: set != c.State.Policies.Set}
+
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	w := r.workloads[c.Workload.ID]
+	if w == nil || w.active.set == nil {
+		return []rules{next}
+	}
+	next.epoch, next.since = w.active.epoch+1, stamp(c.Record.Time)
+	switch {
+	case w.previous.set == nil:
+		return []rules{w.active, next}
+	case c.Record.Time.Before(w.active.since):
+		return []rules{w.previous, w.active}
+	}
+	return []rules{w.active, w.previous, next}
+}
+
+func (e *entry) decidedBy(rules rules, side policy.SideDecision) {
+	e.Mode, e.epoch, e.Rule = rules.mode.String(), rules.epoch, side.Rule
+	if side.Rule == "" {
+		e.Rule = strings.Join(side.Policies, ", ")
+	}
+
+	keys := side.Isolators
+	if side.By.Name != "" {
+		keys = []policy.Key{side.By}
+	}
+	var names []string
+	for _, k := range keys {
+		names = append(names, strings.TrimPrefix(k.Namespace+"/"+k.Name, "/"))
+	}
+	e.Policies = strings.Join(names, ",")
+
+	// The interval of a counter may reach beyond the lifetime of the rules.
+	if !rules.until.IsZero() {
+		e.Last = ordered.Earlier(e.Last, rules.until)
+	}
+	e.Time = ordered.Earlier(ordered.Later(e.Time, rules.since), e.Last)
+}
+
+// socket identifies the established connections of a workload with one peer and port.
+type socket struct {
+	client, server netip.Addr
+	port           uint16
+}
+
+// listOpen records the established connections, which the rules count only at their start. It needs the turn.
+func (r *Recorder) listOpen() {
+	r.mu.Lock()
+	busy := map[string]*workload{}
+	for id, w := range r.workloads {
+		if w.active.set != nil && (!w.idle || len(w.open) > 0) {
+			busy[id], w.idle = w, true
+		}
+	}
+	r.mu.Unlock()
+
+	for _, id := range slices.Sorted(maps.Keys(busy)) {
+		r.listOpenOf(id, busy[id])
+	}
+}
+
+func (r *Recorder) listOpenOf(id string, w *workload) {
+	calls, complete := r.hooks.Open(id)
+	now := r.now()
+	entries := make([]entry, len(calls))
+	for i := range calls {
+		entries[i] = r.attribute(&calls[i])
+	}
+
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	listed := ordered.Earlier(cmp.Or(w.listed, now), now)
+	open := map[socket]*entry{}
+	for i, e := range entries {
+		c := &calls[i]
+		key := socket{c.Record.Client, c.Record.Server, c.Record.Port}
+		e.Open, e.Count, e.Time, e.Last = true, 0, now, now
+
+		// A connection that was open at the last listing covers the time since, in two rows if the rules have changed.
+		if before := w.open[key]; before != nil {
+			e.Time = ordered.Earlier(ordered.Later(listed, w.active.since), now)
+			if before.epoch != e.epoch {
+				rest := *before
+				rest.Count, rest.Estimated, rest.Time, rest.Last = 0, false, listed, e.Time
+				r.addLocked(rest, c.Workload)
+			}
+		}
+		open[key] = r.addLocked(e, c.Workload)
+	}
+	w.open, w.listed = open, now
+
+	if !complete {
+		w.idle = false
+		r.addGapLocked(gapOf(w.identity, api.Gap{Time: listed, Last: now, Reason: api.GapLost, Affects: api.RecordCalls}))
+	}
+}

@@ -1,0 +1,168 @@
+package record
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/dataplane"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/learn/record/rowfile"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/routine"
+	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// maxUnwritten limits the rows of each kind other than calls that wait for the disk.
+const maxUnwritten = 4096
+
+// workload is what the Recorder knows about a workload of this node.
+type workload struct {
+	identity *identity.Workload
+	period   api.ProtectionPeriod // the current one, without an end
+
+	active   rules
+	previous rules // zero once no record of theirs can arrive
+
+	losses  uint64    // see dataplane.Confirmed
+	checked time.Time // when losses was read
+
+	open   map[socket]*entry // at the last listing
+	listed time.Time
+	idle   bool // it has had no new TCP connection since
+}
+
+// rules are the policies and the mode that a workload had for a time.
+type rules struct {
+	set          *policy.Set
+	mode         policy.Mode
+	quarantined  bool
+	epoch        uint64    // counts the changes that concerned the workload
+	since, until time.Time // zero for the first rules and for the active ones
+}
+
+// Confirm records the active rules of a workload, or its end. It does no I/O.
+func (r *Recorder) Confirm(id string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	now := r.followClockLocked()
+	r.followOverridesLocked(now)
+	me := r.env.Index.View().Workload(id)
+	confirmed, attached := r.hooks.Rules(id) // under the lock, so that an older result cannot replace a newer one
+	w := r.workloads[id]
+	switch {
+	case me == nil || (!attached && !lacksRules(me)):
+		if w != nil {
+			r.endPeriodLocked(w, now)
+			delete(r.workloads, id)
+		}
+		return
+	case w == nil:
+		w = &workload{checked: now}
+		r.workloads[id] = w
+	}
+
+	w.identity = me
+	w.follow(confirmed, now)
+	if confirmed.Losses > w.losses { // a full set is noticed only when the counters are read
+		r.addGapLocked(gapOf(me, api.Gap{
+			Time: w.checked.Add(-dataplane.UsageEvery), Last: now,
+			Reason: api.GapLost, Affects: api.RecordCalls, Count: confirmed.Losses - w.losses,
+		}))
+	}
+	w.losses, w.checked = confirmed.Losses, now
+
+	// Periods also end on the hour, so that each file is complete without the earlier ones.
+	next := r.periodOf(me, confirmed, attached)
+	next.Time = w.period.Time
+	if next != w.period || !now.Truncate(rowfile.FilePeriod).Equal(next.Time.Truncate(rowfile.FilePeriod)) {
+		r.endPeriodLocked(w, now)
+		next.Time = now
+		w.period = next
+	}
+}
+
+// lacksRules reports whether a pod of this node runs although the daemon has not attached it.
+func lacksRules(w *identity.Workload) bool {
+	return !w.Local && w.Source == identity.SourceKube && state.Runs(w) && !w.Unready
+}
+
+// follow begins a new epoch if the mode or a policy of the workload has changed.
+func (w *workload) follow(c dataplane.Confirmed, now time.Time) {
+	if now.Sub(w.previous.until).Abs() > 2*dataplane.UsageEvery {
+		w.previous = rules{}
+	}
+	if c.Policies == nil {
+		return
+	}
+	if w.active.set != nil && (c.Mode != w.active.mode || !c.Policies.SameFor(w.active.set, w.identity)) {
+		w.previous = w.active
+		w.previous.until = now
+		w.active = rules{epoch: w.active.epoch + 1, since: now}
+	}
+	w.active.set, w.active.mode, w.active.quarantined = c.Policies, c.Mode, c.Quarantined
+}
+
+// periodOf returns the protection that confirmed rules give, without times.
+func (r *Recorder) periodOf(w *identity.Workload, c dataplane.Confirmed, attached bool) api.ProtectionPeriod {
+	p := api.ProtectionPeriod{Node: r.env.Config.Node, Workload: state.RulesKey(w), Service: w.Service.String()}
+	switch {
+	case !attached:
+		p.Protection = api.Protection{Status: api.ProtectionNone, Reason: "the daemon has not attached it"}
+	case c.Problem != "":
+		p.Protection = api.Protection{Status: api.ProtectionUnconfirmed, Reason: c.Problem}
+	default:
+		isolated := func(d policy.Direction) bool {
+			return slices.ContainsFunc(c.Policies.About(w, d), func(p *policy.Policy) bool { return p.Isolates(d) })
+		}
+		p.Protection = state.ProtectionBy(c.Policies, c.Mode, w)
+		p.Mode, p.Ingress, p.Egress = c.Mode.String(), isolated(policy.Ingress), isolated(policy.Egress)
+	}
+	return p
+}
+
+// endPeriodLocked queues the current period of a workload for writing.
+func (r *Recorder) endPeriodLocked(w *workload, at time.Time) {
+	p := w.period
+	p.Last = ordered.Later(at, p.Time)
+	switch {
+	case p.Time.IsZero() || !r.enabled():
+		return
+	case len(r.periods) >= maxUnwritten:
+		r.addGapLocked(api.Gap{Time: p.Time, Last: p.Last, Reason: api.GapLost, Affects: api.RecordProtection, Count: 1})
+	default:
+		r.periods = append(r.periods, p)
+	}
+	routine.Wake(r.wake)
+}
+
+// unwrittenPeriodsLocked returns the queued periods, and the current ones up to now.
+func (r *Recorder) unwrittenPeriodsLocked(now time.Time) []api.ProtectionPeriod {
+	out := slices.Clone(r.periods)
+	for _, w := range r.workloads {
+		p := w.period
+		p.Last = ordered.Later(now, p.Time)
+		out = append(out, p)
+	}
+	return out
+}
+
+// pollWorkloads finds the changes that raise no event: lost records, rules that lag, and pods without rules.
+func (r *Recorder) pollWorkloads() {
+	r.mu.Lock()
+	r.followOverridesLocked(r.followClockLocked())
+	ids := slices.Collect(maps.Keys(r.workloads))
+	r.mu.Unlock()
+
+	view := r.env.Index.View()
+	for _, w := range view.Workloads {
+		if view.IsHere(w) {
+			ids = append(ids, w.ID)
+		}
+	}
+	for _, id := range ordered.Union(ids) {
+		r.Confirm(id)
+	}
+}

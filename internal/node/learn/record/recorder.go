@@ -1,0 +1,174 @@
+// Package record keeps the history of a node: its calls, the changes that it applied, the protection of its workloads,
+// and the gaps in all of these. Every statement about an earlier time comes from here.
+//
+// Other components only add to buffers in memory, so no verdict and no start of a pod waits for the disk. Calls are
+// summed and written in batches; the other rows are written as they occur. Each kind has files and a share of the space
+// of its own (retention.go), so a flood of one kind evicts no other.
+package record
+
+import (
+	"context"
+	"path/filepath"
+	"sync"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/aligned"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/dataplane"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/desired"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/learn/record/rowfile"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/env"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/routine"
+)
+
+const (
+	// formatVersion names the folder of the files. Rows may gain fields within a version.
+	formatVersion = "v1"
+	// pollEvery is the interval of the checks that no event triggers.
+	pollEvery = 10 * time.Second
+	// listEvery is the interval at which open connections are listed, and the checkpoint is saved.
+	listEvery = 30 * time.Second
+	// writePause lets a burst of events share one write.
+	writePause = 200 * time.Millisecond
+)
+
+// Recorder writes and reads the history.
+type Recorder struct {
+	Streams []Stream
+
+	env     env.Env
+	desired *desired.State
+	hooks   Hooks
+	dir     string
+	wake    chan struct{} // size 1: there are rows to write
+
+	// turn is a lock that a query can stop waiting for. It is held during I/O, and is taken before mu.
+	turn chan struct{}
+	writer
+
+	mu        sync.Mutex // never held during I/O
+	calls     batch
+	workloads map[string]*workload // by ID
+	changes   []transition         // not yet described
+	periods   []api.ProtectionPeriod
+	gaps      []api.Gap
+	clock     clock
+	overrides overrides
+}
+
+// Stream has rows of one kind.
+type Stream struct {
+	*rowfile.Stream
+	Name  string
+	Kind  string // such as api.RecordCalls
+	share int64  // of the size limit, in percent
+}
+
+// The indexes of Recorder.Streams.
+const (
+	callStream = iota
+	surplusStream
+	changeStream
+	protectionStream
+	gapStream
+)
+
+// Hooks are the sources that the Recorder polls.
+type Hooks struct {
+	// Rules returns the active rules of a local workload, or false if it has none yet.
+	Rules func(id string) (dataplane.Confirmed, bool)
+	// Open returns the established connections of a local workload, and whether these are all.
+	Open func(id string) (calls []Call, complete bool)
+}
+
+// New creates the Recorder. Call Connect before using it.
+func New(e env.Env, desired *desired.State) *Recorder {
+	r := &Recorder{
+		env:       e,
+		desired:   desired,
+		dir:       filepath.Join(e.Config.StateDir, "history", formatVersion),
+		wake:      make(chan struct{}, 1),
+		turn:      make(chan struct{}, 1),
+		workloads: map[string]*workload{},
+		Streams: []Stream{
+			callStream:       {Name: "calls", Kind: api.RecordCalls, share: 65},
+			surplusStream:    {Name: "calls-surplus", Kind: api.RecordCalls, share: 10},
+			changeStream:     {Name: "changes", Kind: api.RecordChanges, share: 15},
+			protectionStream: {Name: "protection", Kind: api.RecordProtection, share: 7},
+			gapStream:        {Name: "gaps", Kind: api.RecordGaps, share: 3},
+		},
+	}
+	for i, s := range r.Streams {
+		r.Streams[i].Stream = rowfile.New(filepath.Join(r.dir, s.Name), r.sizeLimit()/filesPerLimit)
+	}
+	r.started = r.now()
+	return r
+}
+
+// Connect sets the hooks.
+func (r *Recorder) Connect(hooks Hooks) { r.hooks = hooks }
+
+func (r *Recorder) enabled() bool { return r.env.Config.History.Days > 0 }
+
+// now returns the time in the precision of the files.
+func (r *Recorder) now() time.Time { return stamp(r.env.Now()) }
+
+func stamp(t time.Time) time.Time { return t.UTC().Truncate(time.Millisecond) }
+
+// Run writes the history until ctx ends, and then the rest of it. Start it when the workloads are taken over, because
+// the downtime ends then.
+func (r *Recorder) Run(ctx context.Context) {
+	polls := func(ctx context.Context) { _ = routine.Every(ctx, pollEvery, r.pollWorkloads) }
+	if !r.enabled() {
+		polls(ctx) // live flows also need the active rules
+		return
+	}
+
+	r.withTurn(func() {
+		r.started = r.now()
+		r.pollWorkloads()
+		r.listOpen()
+		r.write(false)
+	})
+	routine.All(ctx, polls, r.routineWrite)
+	r.withTurn(r.stop)
+}
+
+// Stopping takes the last listing of connections, while the workloads still exist.
+func (r *Recorder) Stopping() {
+	if r.enabled() {
+		r.withTurn(r.listOpen)
+	}
+}
+
+func (r *Recorder) routineWrite(ctx context.Context) {
+	list, batch := aligned.Tick(listEvery), r.nextBatch()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-r.wake:
+			r.withTurn(func() { r.write(false) })
+			routine.Sleep(ctx, writePause)
+		case <-list:
+			list = aligned.Tick(listEvery)
+			r.withTurn(r.listOpen)
+			routine.Wake(r.wake)
+		case <-batch:
+			r.withTurn(func() { r.write(true) })
+			batch = r.nextBatch()
+		}
+	}
+}
+
+// nextBatch fires at the same times on all nodes, so that the rows of both ends of a call cover the same period.
+func (r *Recorder) nextBatch() <-chan time.Time {
+	interval := r.env.Config.History.Interval
+	return time.After(time.Until(time.Now().Truncate(interval).Add(interval)))
+}
+
+func (r *Recorder) withTurn(do func()) {
+	r.turn <- struct{}{}
+	defer func() { <-r.turn }()
+	do()
+}

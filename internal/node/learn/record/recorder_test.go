@@ -1,0 +1,251 @@
+package record_test
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/flow"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
+	"github.com/bulkhead-firewall/bulkhead/internal/testkit/roottest"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+func TestCallsNameTheirRuleAndChange(t *testing.T) {
+	r := newRig(t)
+	r.at(1).call(80, policy.Allow)
+	r.at(2).admit("db")
+	r.at(3).admit("extra", 80)
+	r.at(4).call(80, policy.Allow)
+	r.at(5).admit("extra", 81)
+	r.at(6).admit("extra", 81, 82) // a later edit of the same policy is not the cause
+	r.at(7).History.Stop()
+	r.at(8).start()
+	r.at(9).call(80, policy.Deny)
+	r.at(10).call(90, policy.Deny)
+	r.at(11).mode("shop/db", "alert")
+	r.at(12).call(80, policy.Alert)
+	r.at(13).mode("shop/db", "enforce")
+	r.at(14).call(80, policy.Deny)
+
+	// These denials are counted only after a rule has allowed the call.
+	r.at(15).admit("extra", 80)
+	counted := r.at(16).packet(web, 80, policy.Deny)
+	counted.Repeat, counted.Count, counted.CountedSince = true, 60, noon.Add(10*time.Second)
+	r.Observer.HandleRecord("db-1", counted)
+
+	for range 2 { // from memory, and from the files
+		r.want(api.RecordCalls,
+			"1-1 80 allow x1",
+			"4-4 80 allow x1 shop/extra ingress[0] since 3",
+			"9-9 80 deny x1 shop/db, shop/extra since 5",
+			"10-10 90 deny x1 shop/db, shop/extra since 2",
+			"12-12 80 alert x1 shop/db, shop/extra since 11",
+			"14-15 80 deny x61 shop/db, shop/extra since 13",
+			"7-8 down")
+		r.History.Flush(true)
+	}
+}
+
+func TestChangesAndProtection(t *testing.T) {
+	r := newRig(t)
+	r.at(10).admit("db")
+	r.at(20).admit("db", 80)
+	r.at(30).mode("*", "learn")
+	set, err := state.QuarantineSet("shop", "a scan")
+	r.must(err)
+	r.at(40).Desired.Quarantine("db-1", set)
+	r.History.Confirm("db-1")
+	r.at(41).call(80, policy.Deny)
+	r.at(50).Desired.Quarantine("db-1", nil)
+	r.History.Confirm("db-1")
+	r.at(3700).History.Flush(true)
+
+	r.at(3800).want(api.RecordChanges,
+		"10-10 NetworkPolicy shop/db created widens 0",
+		"20-20 NetworkPolicy shop/db changed widens 2",
+		"30-30 emergency switch on widens 2",
+		"40-40 shop/db-1 quarantined widens 0",
+		"50-50 quarantine of shop/db-1 ended widens 1")
+	r.want(api.RecordProtection, "0-10 open enforce", "10-30 enforced enforce", "30-40 open learn", "40-50 enforced enforce", "50-3800 open learn")
+	r.want(api.RecordCalls, "41-41 80 deny x1 shop/quarantine since 40")
+	if e := r.read(api.RecordQuery{Kind: api.RecordChanges, Texts: true}).Changes[1].Edits[0]; !strings.Contains(e.Before, "ingress: []") || !strings.Contains(e.After, "port: 80") {
+		t.Errorf("the edit lacks its texts: %+v", e)
+	}
+}
+
+func TestKillLosesOneBatchOfCalls(t *testing.T) {
+	r := newRig(t)
+	r.at(1).call(80, policy.Allow)
+	r.at(300).History.Flush(true)
+	r.at(301).call(81, policy.Allow)
+	r.at(310).admit("db")
+	r.at(320).History.Flush(false)
+	r.at(330).start()
+
+	r.at(340).want(api.RecordCalls, "1-1 80 allow x1", "300-320 killed", "320-330 down")
+	r.want(api.RecordChanges, "310-310 NetworkPolicy shop/db created widens 0", "320-330 down")
+	r.want(api.RecordProtection, "0-310 open enforce", "310-320 enforced enforce", "330-340 enforced enforce", "320-330 down")
+
+	r.must(os.WriteFile(filepath.Join(r.dir, "history/v1/checkpoint.json"), []byte("{"), 0o600))
+	r.at(350).start()
+	r.want(api.RecordCalls, "1-1 80 allow x1", "0-1 unrecorded", "1-350 down")
+}
+
+func TestPooledConnectionIsInEveryPeriod(t *testing.T) {
+	r := newRig(t)
+	r.at(1).call(80, policy.Allow)
+	r.open = []flow.Record{r.packet(web, 80, policy.Allow)}
+	r.at(290).History.Stopping()
+	r.at(300).History.Flush(true)
+	r.at(310).admit("db", 80)
+	r.at(320).History.Stopping()
+	r.open = nil
+	r.at(400).want(api.RecordCalls, "1-290 80 allow x1", "290-310 80 allow x0", "310-320 80 allow x0 shop/db ingress[0]")
+}
+
+func TestLostRecordsAndClockStep(t *testing.T) {
+	r := newRig(t)
+	r.at(100).History.Flush(false)
+	r.losses = 7
+	r.at(110).call(80, policy.Allow)
+	r.History.Flush(true)
+	r.at(50).History.Flush(false)
+	r.at(60).call(81, policy.Allow)
+	r.want(api.RecordCalls, "60-60 81 allow x1", "110-110 80 allow x1", "50-110 clock", "90-110 lost")
+}
+
+func TestFloodsAreFolded(t *testing.T) {
+	r := newRig(t).at(1)
+	for i := range 2000 {
+		r.add(r.packet(web, 1+i, policy.Deny), r.packet(netip.AddrFrom4([4]byte{198, 18, byte(i >> 8), byte(i)}), 1+i, policy.Deny))
+	}
+	r.call(80, policy.Allow)
+	r.History.Flush(true)
+
+	denied := r.read(api.RecordQuery{Kind: api.RecordCalls, Verdict: "deny"})
+	sum := uint64(0)
+	for _, f := range denied.Calls {
+		sum += f.Count
+	}
+	if sum != 4000 || len(denied.Calls) != 129+1024+65 || len(denied.Gaps) != 1 || denied.Gaps[0].Reason != api.GapFolded {
+		t.Errorf("%d rows count %d calls; gaps %v", len(denied.Calls), sum, denied.Gaps)
+	}
+	if allowed := r.read(api.RecordQuery{Kind: api.RecordCalls, Verdict: "allow", Port: 80, Address: web.String()}); len(allowed.Calls) != 1 {
+		t.Errorf("the allowed call has the rows %v", allowed.Calls)
+	}
+}
+
+func TestFloodEvictsOnlyItself(t *testing.T) {
+	r := newRig(t, func(r *rig) { r.limits.Size = 1 })
+	r.at(1).admit("db", 80)
+	r.at(2).call(80, policy.Allow)
+	random := rand.NewChaCha8([32]byte{})
+	for batch := range 10 {
+		c := r.Observer.OpenCalls("db-1", []flow.Record{r.at(10+batch).packet(web, 1, policy.Deny)})[0]
+		for range 128 {
+			noise := make([]byte, 1000) // fills the disk with few rows
+			_, _ = random.Read(noise)
+			c.Row.Name = fmt.Sprintf("%x", noise)
+			r.History.Add(&c)
+		}
+		r.History.Flush(true)
+	}
+
+	size := int64(0)
+	for _, s := range r.History.Streams {
+		size += s.Size()
+	}
+	got := r.read(api.RecordQuery{Kind: api.RecordCalls, Port: 80})
+	if size > 1<<20 || len(got.Calls) != 1 || len(got.Gaps) != 1 || got.Gaps[0].Reason != api.GapThinned {
+		t.Errorf("%d bytes: %+v", size, got)
+	}
+	r.want(api.RecordChanges, "1-1 NetworkPolicy shop/db created widens 0")
+	r.want(api.RecordProtection, "0-1 open enforce", "1-19 enforced enforce")
+}
+
+func TestAgeLimit(t *testing.T) {
+	r := newRig(t, func(r *rig) { r.limits.Days = 1 })
+	for _, second := range []int{1, 7200, 90000} {
+		r.at(second).call(80, policy.Allow)
+		r.History.Flush(true)
+	}
+	r.want(api.RecordCalls, "7200-7200 80 allow x1", "90000-90000 80 allow x1", "0-2 expired")
+}
+
+func TestFullDisk(t *testing.T) {
+	roottest.Need(t)
+	r := newRig(t)
+	disk := filepath.Join(r.dir, "history/v1")
+	r.must(unix.Mount("tmpfs", disk, "tmpfs", 0, "size=256k"))
+	t.Cleanup(func() { r.must(unix.Unmount(disk, unix.MNT_DETACH)) })
+	warns := func() bool {
+		warnings, _ := r.Health.Problems()
+		return slices.ContainsFunc(warnings, func(w api.Warning) bool { return strings.Contains(w.Text, "history") })
+	}
+
+	r.must(os.WriteFile(disk+"/ballast", make([]byte, 256<<10), 0o600))
+	r.at(1).call(80, policy.Allow)
+	r.at(2).admit("db")
+	r.History.Flush(true)
+	warned := warns()
+	r.must(os.Remove(disk + "/ballast"))
+	r.at(3).call(80, policy.Deny)
+	r.History.Stop()
+	if !warned || warns() {
+		t.Errorf("warning while full: %v, afterwards: %v", warned, warns())
+	}
+
+	r.at(4).start()
+	r.want(api.RecordCalls, "3-3 80 deny x1 shop/db since 2", "1-1 disk", "3-4 down")
+	r.want(api.RecordChanges, "2-2 NetworkPolicy shop/db created widens 0", "3-4 down")
+}
+
+func TestDamagedFileIsAGap(t *testing.T) {
+	r := newRig(t)
+	for second := 1; second <= 2; second++ {
+		r.at(second).call(80, policy.Allow)
+		r.History.Flush(true)
+	}
+	files, _ := filepath.Glob(filepath.Join(r.dir, "history/v1/calls/*"))
+	data, err := os.ReadFile(files[0])
+	r.must(err)
+	data[100] ^= 0xff
+	r.must(os.WriteFile(files[0], data, 0o600))
+	r.want(api.RecordCalls, "2-2 80 allow x1", "1-1 damaged")
+}
+
+func TestHangingDiskDelaysOnlyQueries(t *testing.T) {
+	r := newRig(t)
+	r.History.WhileDiskHangs(func() {
+		r.at(1).call(80, policy.Allow)
+		_, err := r.at(2).Query.SetMode(t.Context(), api.ServiceMode{Service: "shop/db", Mode: "alert"})
+		r.must(err)
+		r.History.Confirm("db-1")
+
+		ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
+		defer cancel()
+		if _, err := r.History.Read(ctx, api.RecordQuery{Kind: api.RecordCalls}); err == nil {
+			t.Error("a query succeeded without the disk")
+		}
+	})
+	r.want(api.RecordCalls, "1-1 80 allow x1")
+	r.want(api.RecordChanges, "2-2 mode of shop/db default → alert widens 1")
+}
+
+func TestDisabledHistoryListsRecentFlows(t *testing.T) {
+	r := newRig(t, func(r *rig) { r.limits.Days = 0 })
+	r.at(1).call(80, policy.Allow)
+	r.at(2).want(api.RecordCalls, "1-1 80 allow x1", "0-2 unrecorded")
+	r.want(api.RecordProtection, "0-2 unrecorded")
+}
