@@ -18,10 +18,14 @@ func stateName(h *Head) string { return "state " + h.Kind.String() + " " + h.Own
 
 func headOf(h *Head) stateHead { return stateHead{Owner: h.Owner, Kind: h.Kind, Version: h.Version} }
 
+// announceRecord broadcasts one record outside of a bundle.
 func (s *State) announceRecord(r *Record) {
 	name := strings.Join([]string{"record", r.Class, r.Key}, " ")
 	announcement := encode(msgAnnounce, &heads{Keys: []recordHead{r.head()}})
 	if m := encode(msgWrite, &records{List: []Record{*r}}); len(m) <= maxBroadcastBytes {
+		if s.urgent(*r) {
+			announcement = m // a request for its key could return a later write that is not urgent
+		}
 		s.outbox(name, m, announcement)
 		return
 	}

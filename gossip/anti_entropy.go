@@ -11,7 +11,7 @@ import "math/bits"
 //	b → a  want, heads          a → b  contents, want
 //	b → a  contents
 //
-// Two nodes with the same state exchange only the summary.
+// Replicated keys are requested with a pull instead of a want. Two nodes with the same state exchange only the summary.
 
 // Summary returns the message that starts an exchange.
 func (s *State) Summary() []byte {

@@ -45,6 +45,30 @@ func (c *changes) entry(owner string, kind Kind, key string) {
 	c.add(Change{Owner: owner, Kind: kind, Key: key})
 }
 
+func (s *State) noteReceived(id ID) {
+	s.received[id] = struct{}{}
+	s.changes.add(Change{Class: id.Class, Key: id.Key})
+}
+
+// TakeRecords returns the records that were received or restored since its last call, and those of some more keys, sorted
+// and including deletions. Unlike separate reads, it never returns a part of a change.
+func (s *State) TakeRecords(more ...ID) (out []Record) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, id := range more {
+		s.received[id] = struct{}{}
+	}
+	for id := range s.received {
+		if rec, known := s.replicated.records[id]; known {
+			out = append(out, rec)
+		}
+	}
+	s.received = map[ID]struct{}{}
+
+	slices.SortFunc(out, compareKeys)
+	return out
+}
+
 // Changed returns a channel that receives a value when [State.TakeChanges] has changes to return.
 func (s *State) Changed() <-chan struct{} { return s.changes.wake }
 

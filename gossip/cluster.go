@@ -35,6 +35,8 @@ type Config struct {
 	Blocks      []netip.Prefix // this node's pod ranges, for [Claims]; may be empty
 	// Check accepts and ranks writes to replicated keys. See [StateConfig].
 	Check func(Record) (rank uint64, err error)
+	// Urgent selects the writes that do not wait for the rest of their change. See [StateConfig].
+	Urgent func(Record) bool
 	// Trust is a short hash of the settings that Check depends on. Other nodes see it in [Member].
 	Trust []byte
 	// Orphaned receives the edges of a node that is being forgotten. It must not block or call the cluster.
@@ -168,12 +170,12 @@ func newCluster(c Config) *Cluster {
 		listenDone:     make(chan struct{}),
 		alarms:         alarms{raised: map[Alarm]*repeats{}},
 	}
-	g.ownMeta = meta{Key: c.Key.Public().(ed25519.PublicKey), Version: c.Version, Trust: c.Trust}
+	g.ownMeta = meta{Key: c.Key.Public().(ed25519.PublicKey), Version: c.Version, Trust: c.Trust, Protocol: c.protocol}
 	g.commonProtocol.Store(int32(c.protocol))
 	g.handlers = map[string]Handler{"keys": g.keysMethod().Handle}
 	maps.Copy(g.handlers, c.Handlers)
 	g.queue = NewQueue(func() int { return int(g.alive.Load()) })
-	g.State = NewState(StateConfig{Node: c.Node, Key: c.Key, Now: c.Now, Broadcast: g.broadcast, Check: c.Check})
+	g.State = NewState(StateConfig{Node: c.Node, Key: c.Key, Now: c.Now, Broadcast: g.broadcast, Check: c.Check, Urgent: c.Urgent})
 	g.State.orphaned = c.Orphaned
 	return g
 }

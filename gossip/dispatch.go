@@ -40,7 +40,7 @@ func (g *Cluster) handle(ctx context.Context, f frame) error {
 	case msgResponse:
 		return g.onResponse(f)
 	}
-	replies, err := g.State.Receive(f.from, f.message)
+	replies, err := g.State.receiveFrom(sender{f.from, g.readsBundles(f.from)}, f.message)
 	for _, r := range replies {
 		g.reply(f.from, r)
 	}

@@ -10,7 +10,9 @@
 //     the later [Timestamp] wins everywhere, and deletions leave tombstones.
 //
 // Changes are broadcast. A change that is too large for a packet, or was missed, is fetched: two nodes compare a digest
-// of a few bytes, then the hashes of buckets, and transfer only what differs.
+// of a few bytes, then the hashes of buckets, and transfer only what differs. The keys that one call of [State.Put]
+// writes appear on every node together, and never before the writes that their node had seen (bundle.go). Members with
+// protocol 1 send and receive keys one by one.
 //
 // Members do not trust each other. Each node signs its own state and metadata. [StateConfig].Check accepts and ranks
 // writes to replicated keys, regardless of their sender. [Claims] decides which node owns an address. The amount of

@@ -34,11 +34,13 @@ func (s *State) DraftAfter(after Timestamp, class, key string, value []byte) (Re
 	return rec, nil
 }
 
-// Put applies and broadcasts drafted writes with their original timestamps, even after a restart. It skips writes that
-// the current records supersede. If one fails, it still applies the others.
+// Put applies and broadcasts drafted writes as one change, with their original timestamps, even after a restart. It skips
+// writes that the current records supersede. If one fails, it still applies the others.
 func (s *State) Put(list ...Record) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	base := s.markState()
+	var written []Record
 	var failed error
 	for _, rec := range list {
 		changed, err := s.admit(&rec)
@@ -46,9 +48,11 @@ func (s *State) Put(list ...Record) error {
 			failed = fmt.Errorf("gossip: set: %w", err)
 		}
 		if changed {
-			s.announceRecord(&rec)
+			written = append(written, rec)
 		}
 	}
+	slices.SortFunc(written, compareKeys) // as in the response to a pull, which then needs no second compression
+	s.publish(base, written)
 	return failed
 }
 

@@ -2,6 +2,7 @@ package gossip
 
 import (
 	"encoding/binary"
+	"slices"
 )
 
 // maxFetching limits the pending fetches that this node tracks. It tracks them so that it can announce the data to other
@@ -27,7 +28,17 @@ func (s *State) onAnnounce(h *heads) ([][]byte, error) {
 }
 
 // onHeads requests the data that this node lacks. It sends none of its own, because the sender requests what it lacks too.
-func (s *State) onHeads(h *heads) ([][]byte, error) { return s.fetch(*h), nil }
+func (s *State) onHeads(from sender, h *heads) [][]byte {
+	if !from.readsBundles {
+		return s.fetch(*h)
+	}
+	out := s.fetch(heads{NodeStates: h.NodeStates})
+	if i := slices.IndexFunc(h.Keys, s.lacks); i >= 0 {
+		s.noteLag(from.name, h.Keys[i])
+		out = append(out, s.pullLocked())
+	}
+	return out
+}
 
 // fetch returns a request for the heads that are newer than the local ones.
 func (s *State) fetch(h heads) [][]byte {
@@ -41,10 +52,7 @@ func (s *State) fetch(h heads) [][]byte {
 		}
 	}
 	for _, head := range h.Keys {
-		mine, had := s.replicated.records[ID{Class: head.Class, Key: head.Key}]
-		// Heads carry no value, so two writes with the same time and node count as equal.
-		theirs := Record{Time: head.Time, Node: head.Node, Value: mine.Value, rank: head.Rank}
-		if !had || theirs.beats(&mine) {
+		if s.lacks(head) {
 			w.Keys = append(w.Keys, ID{Class: head.Class, Key: head.Key})
 		}
 	}

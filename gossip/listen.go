@@ -83,5 +83,6 @@ func (g *Cluster) startNetworkTasks(ctx context.Context) {
 		g.run(ctx, g.send)
 	}
 	g.run(ctx, g.exchange)
+	g.run(ctx, g.catchUp)
 	g.run(ctx, g.rejoin)
 }

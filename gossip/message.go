@@ -14,7 +14,7 @@ import (
 const (
 	// Broadcasts, which a node forwards if they are new to it.
 	msgDelta    byte = iota + 1 // a change of a node state
-	msgWrite                    // a write to a replicated key
+	msgWrite                    // a write that is urgent, or from a member with protocol 1
 	msgAnnounce                 // announces a change or write that is too large for a packet
 
 	// Messages between two nodes.
@@ -27,6 +27,12 @@ const (
 
 	msgRequest // see ask.go
 	msgResponse
+
+	// Protocol 2; see bundle.go.
+	msgBundle // a broadcast with a bundle of one piece
+	msgOffer  // a broadcast that announces a bundle
+	msgPull   // a request for a bundle
+	msgPiece  // a part of the response
 )
 
 // summary shows in a few bytes whether two nodes have the same state.

@@ -21,6 +21,9 @@ type meta struct {
 	Version string  `cbor:"4,keyasint,omitempty"` // the version of the program
 	Trust   []byte  `cbor:"5,keyasint,omitempty"` // see [Config.Trust]
 	Can     uint64  `cbor:"6,keyasint,omitempty"` // capabilities beyond the protocol version; unknown bits are ignored
+
+	// Protocol repeats the highest protocol version, because memberlist reports a restarted node only if its metadata differs.
+	Protocol uint8 `cbor:"7,keyasint,omitempty"`
 }
 
 // signedBody is the wire format of meta.

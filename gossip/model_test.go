@@ -27,6 +27,9 @@ type world struct {
 	loss   int // percentage of lost messages
 	side   []int
 	wrote  []Record // every record that any node has written
+
+	streamLoss int           // percentage of lost messages over TCP
+	received   func(*member) // if set, it is called after each message
 }
 
 type member struct {
@@ -48,7 +51,7 @@ type spread struct {
 type letter struct {
 	from, to int
 	message  []byte
-	reliable bool // sent over TCP, so only a partition can lose it
+	reliable bool // sent over TCP
 }
 
 func newWorld(t *testing.T, n int, seed uint64) *world {
@@ -115,7 +118,7 @@ func (w *world) deliver() {
 		switch {
 		case l.from == l.to || w.side[l.from] != w.side[l.to]:
 			continue
-		case !l.reliable && w.random.IntN(100) < w.loss:
+		case !l.reliable && w.random.IntN(100) < w.loss, l.reliable && w.random.IntN(100) < w.streamLoss:
 			continue
 		case w.random.IntN(5) == 0: // delayed
 			w.wire = append(w.wire, l)
@@ -126,6 +129,9 @@ func (w *world) deliver() {
 		replies, err := w.nodes[l.to].state.Receive(w.nodes[l.from].name, l.message)
 		if err != nil {
 			w.t.Fatalf("%s refuses a message: %v", w.nodes[l.to].name, err)
+		}
+		if w.received != nil {
+			w.received(w.nodes[l.to])
 		}
 		for _, r := range replies {
 			w.wire = append(w.wire, letter{l.to, l.from, r, true})

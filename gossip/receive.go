@@ -11,19 +11,29 @@ import (
 // broadcast. An error names the sender, and the rejected data changes nothing. Stale data is not an error, because
 // every message arrives several times.
 func (s *State) Receive(from string, message []byte) ([][]byte, error) {
+	return s.receiveFrom(sender{name: from, readsBundles: true}, message)
+}
+
+// sender is the node that a message claims to come from.
+type sender struct {
+	name         string
+	readsBundles bool
+}
+
+func (s *State) receiveFrom(from sender, message []byte) ([][]byte, error) {
 	if len(message) == 0 {
-		return nil, fmt.Errorf("gossip: from node %q: empty message: %w", from, errMalformed)
+		return nil, fmt.Errorf("gossip: from node %q: empty message: %w", from.name, errMalformed)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	replies, err := s.receive(message)
+	replies, err := s.receive(from, message)
 	if err != nil {
-		return replies, fmt.Errorf("gossip: from node %q: %w", from, err)
+		return replies, fmt.Errorf("gossip: from node %q: %w", from.name, err)
 	}
 	return replies, nil
 }
 
-func (s *State) receive(m []byte) ([][]byte, error) {
+func (s *State) receive(from sender, m []byte) ([][]byte, error) {
 	switch m[0] {
 	case msgDelta:
 		return decodeAndHandle(m, func(d *Delta) ([][]byte, error) { return s.onDelta(d, m) })
@@ -36,13 +46,21 @@ func (s *State) receive(m []byte) ([][]byte, error) {
 	case msgAnnounce:
 		return decodeAndHandle(m, s.onAnnounce)
 	case msgHeads:
-		return decodeAndHandle(m, s.onHeads)
+		return decodeAndHandle(m, func(h *heads) ([][]byte, error) { return s.onHeads(from, h), nil })
 	case msgSummary:
 		return decodeAndHandle(m, s.onSummary)
 	case msgVector:
 		return decodeAndHandle(m, s.onVector)
 	case msgWant:
 		return decodeAndHandle(m, s.onWant)
+	case msgBundle:
+		return decodeAndHandle(m, func(p *piece) ([][]byte, error) { return s.onBundle(from.name, p) })
+	case msgOffer:
+		return decodeAndHandle(m, func(h *heads) ([][]byte, error) { return s.onOffer(from.name, h.Keys), nil })
+	case msgPull:
+		return decodeAndHandle(m, s.onPull)
+	case msgPiece:
+		return decodeAndHandle(m, func(p *piece) ([][]byte, error) { return s.onPiece(from.name, p) })
 	}
 	return nil, fmt.Errorf("message of type %d: %w", m[0], errUnknownKind)
 }
@@ -182,6 +200,9 @@ func (s *State) onRecords(r *records) ([][]byte, error) {
 
 // admitAll stores the records that beat the current ones, and returns them.
 func (s *State) admitAll(r *records) ([]Record, error) {
+	s.markState()
+	defer s.markState()
+
 	var accepted []Record
 	var errs []error
 	for _, rec := range r.List {
@@ -190,7 +211,7 @@ func (s *State) admitAll(r *records) ([]Record, error) {
 			errs = append(errs, err)
 		}
 		if changed {
-			s.changes.add(Change{Class: rec.Class, Key: rec.Key})
+			s.noteReceived(rec.ID())
 			accepted = append(accepted, rec)
 		}
 	}

@@ -78,6 +78,9 @@ type ReplicatedKeys struct {
 	records map[ID]Record
 	hashes  [parts]uint64 // for each part, the XOR of the hashes of its records
 	bytes   int
+
+	revision  uint64        // counts the records that this node has stored
+	revisions map[ID]uint64 // the revision at which each was stored
 }
 
 // Limits of the cluster's state.
@@ -91,7 +94,9 @@ const (
 
 var errFull = errors.New("the cluster's state is full")
 
-func newReplicated() *ReplicatedKeys { return &ReplicatedKeys{records: map[ID]Record{}} }
+func newReplicated() *ReplicatedKeys {
+	return &ReplicatedKeys{records: map[ID]Record{}, revisions: map[ID]uint64{}}
+}
 
 func partOf(id ID) int {
 	h := fnv.New32a()
@@ -126,6 +131,8 @@ func (r *ReplicatedKeys) put(rec Record) (bool, error) {
 		r.toggle(&old)
 	}
 	r.records[id] = rec
+	r.revision++
+	r.revisions[id] = r.revision
 	r.bytes = bytes
 	r.toggle(&rec)
 	return true, nil
@@ -137,6 +144,7 @@ func (r *ReplicatedKeys) drop(id ID) {
 		r.toggle(&old)
 		r.bytes -= len(old.Value)
 		delete(r.records, id)
+		delete(r.revisions, id)
 	}
 }
 

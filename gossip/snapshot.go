@@ -98,7 +98,7 @@ func (s *State) restoreRecord(r *Record) error {
 	}
 	changed, err := s.merge(r)
 	if changed {
-		s.changes.add(Change{Class: r.Class, Key: r.Key})
+		s.noteReceived(r.ID())
 	}
 	return err
 }

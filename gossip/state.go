@@ -30,6 +30,13 @@ type State struct {
 	orphaned   func([]Entry)    // see [Config].Orphaned
 	check      func(Record) (uint64, error)
 	outbox     func(name string, full, brief []byte) // see [StateConfig].Broadcast
+
+	urgent     func(Record) bool
+	ancestry   ancestry
+	transfers  transfers
+	received   map[ID]struct{} // the keys that [State.TakeRecords] returns next
+	lags       map[string]lag  // by member
+	fellBehind chan struct{}   // size 1: a lag was noted
 }
 
 type stateID struct {
@@ -49,6 +56,9 @@ type StateConfig struct {
 	// higher rank wins regardless of time. It must give the same result on all nodes, and must not block or call the
 	// State. If it is nil, all writes are accepted with rank 0.
 	Check func(Record) (rank uint64, err error)
+	// Urgent reports whether a write is also sent alone, so that it waits neither for the rest of its change nor for
+	// earlier ones. It must not block or call the State. If it is nil, no write is urgent.
+	Urgent func(Record) bool
 }
 
 // NewState returns the state of a node that knows only itself.
@@ -64,6 +74,14 @@ func NewState(c StateConfig) *State {
 		changes:    newChanges(),
 		outbox:     c.Broadcast,
 		check:      c.Check,
+		urgent:     c.Urgent,
+		ancestry:   ancestry{states: map[digest]ancestor{}},
+		received:   map[ID]struct{}{},
+		lags:       map[string]lag{},
+		fellBehind: make(chan struct{}, 1),
+	}
+	if s.urgent == nil {
+		s.urgent = func(Record) bool { return false }
 	}
 	s.pins[c.Node] = c.Key.Public().(ed25519.PublicKey)
 	for _, k := range []Kind{Endpoints, Edges} {
@@ -123,6 +141,7 @@ func (s *State) Set(class, key string, value []byte) (Record, error) {
 	if err := rec.check(); err != nil {
 		return Record{}, fmt.Errorf("gossip: set: %w", err)
 	}
+	base := s.markState()
 	changed, err := s.admit(&rec)
 	if err != nil {
 		return Record{}, fmt.Errorf("gossip: set: %w", err)
@@ -130,7 +149,7 @@ func (s *State) Set(class, key string, value []byte) (Record, error) {
 	if !changed {
 		return Record{}, fmt.Errorf("gossip: set: %s %q: %w", class, key, ErrOutranked)
 	}
-	s.announceRecord(&rec)
+	s.publish(base, []Record{rec})
 	return rec, nil
 }
 
@@ -246,9 +265,11 @@ func (s *State) Forget(node string) {
 func (s *State) Expire() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.transfers.expire(s.clock.now())
 	expired := s.replicated.expire(s.clock.now())
 	for _, id := range expired {
 		s.unsaved.addRecord(id)
+		delete(s.received, id)
 	}
 	return len(expired)
 }

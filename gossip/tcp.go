@@ -47,7 +47,7 @@ func (g *Cluster) UDPBlocked() bool {
 	return false
 }
 
-// Push sends records to a member over TCP, ahead of their broadcast.
+// Push delivers records that this node has written to a member over TCP, ahead of their broadcast.
 func (g *Cluster) Push(ctx context.Context, node string, list []Record) error {
 	to := g.member(node)
 	members := g.list.Load()
@@ -57,8 +57,7 @@ func (g *Cluster) Push(ctx context.Context, node string, list []Record) error {
 	sent := make(chan error, 1)
 	go func() { // SendReliable takes no context; it ends with memberlist's TCP timeout
 		defer close(sent)
-		for batch := range slices.Chunk(list, pushBatch) {
-			message := encode(msgRecords, &records{List: batch})
+		for _, message := range g.State.pushMessages(list, g.readsBundles(node)) {
 			if err := members.SendReliable(to, g.frame(message)); err != nil {
 				sent <- fmt.Errorf("gossip: push to node %q: %w: %w", node, ErrUnreachable, err)
 				return
@@ -71,6 +70,22 @@ func (g *Cluster) Push(ctx context.Context, node string, list []Record) error {
 	case <-ctx.Done():
 		return ctx.Err()
 	}
+}
+
+// pushMessages returns the messages of [Cluster.Push]. A node that reads bundles gets an offer, because it may also lack
+// earlier changes.
+func (s *State) pushMessages(list []Record, readsBundles bool) (out [][]byte) {
+	direct := list
+	if readsBundles {
+		direct = s.urgentOf(list)
+	}
+	for batch := range slices.Chunk(direct, pushBatch) {
+		out = append(out, encode(msgRecords, &records{List: batch}))
+	}
+	if len(direct) < len(list) {
+		out = append(out, s.offerOf(list))
+	}
+	return out
 }
 
 // pushBatch limits the records of one message.

@@ -36,7 +36,7 @@ func startVersion(t *testing.T, name string, version uint8, seeds ...string) *Cl
 			if kind == msgLater {
 				return 2
 			}
-			return 1
+			return max(since[kind], 1)
 		},
 	})
 	if err != nil {
@@ -80,7 +80,7 @@ func TestRollingUpgrade(t *testing.T) {
 	}
 	wait.Until(t, "the others speak 2", func() bool { return a.Protocol() == 2 && b.Protocol() == 2 })
 	a.broadcast("later", later, nil)
-	// No real message type needs version 2 yet, so b rejects this one. That rejection proves that it arrived.
+	// No real message has this type, so b rejects it. That rejection proves that it arrived.
 	wait.Until(t, "it is spoken", func() bool { return b.counts.Refused.Load() > 0 })
 }
 

@@ -19,6 +19,8 @@ type Traffic string
 const (
 	All    Traffic = "all"    // every frame
 	Gossip Traffic = "gossip" // what the daemons say to each other; pods' connections pass
+
+	GossipTCP Traffic = "gossip-tcp" // only the part of Gossip that uses TCP
 )
 
 // gossipPort is the UDP and TCP port of the daemons in a joined lab.
@@ -188,15 +190,18 @@ func (s *State) faultRules(f faults) string {
 	return fmt.Sprintf(`table bridge faults
 delete table bridge faults
 table bridge faults {
-	chain gossip {
+	chain gossip_tcp {
 %s	}
+	chain gossip {
+%s		meta l4proto tcp goto gossip_tcp
+	}
 	chain forward {
 		type filter hook forward priority 0; policy accept;
 %s		meta l4proto { tcp, udp } th dport %d goto gossip
-		meta l4proto { tcp, udp } th sport %[3]d goto gossip
+		meta l4proto { tcp, udp } th sport %[4]d goto gossip
 	}
 }
-`, s.faultsOf(f, Gossip), s.faultsOf(f, All), gossipPort)
+`, s.faultsOf(f, GossipTCP), s.faultsOf(f, Gossip), s.faultsOf(f, All), gossipPort)
 }
 
 func (s *State) faultsOf(f faults, of Traffic) string {

@@ -35,11 +35,14 @@ func TestFaultRules(t *testing.T) {
 	want := `table bridge faults
 delete table bridge faults
 table bridge faults {
+	chain gossip_tcp {
+	}
 	chain gossip {
 		iifname { "n1", "r1" } oifname { "n3", "r3" } counter drop
 		iifname { "n3", "r3" } oifname { "n1", "r1" } counter drop
 		iifname { "n2", "n3", "r2", "r3" } numgen random mod 100 < 20 counter drop
 		iifname != { "n2", "n3", "r2", "r3" } oifname { "n2", "n3", "r2", "r3" } numgen random mod 100 < 20 counter drop
+		meta l4proto tcp goto gossip_tcp
 	}
 	chain forward {
 		type filter hook forward priority 0; policy accept;

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/lab"
 	"github.com/bulkhead-firewall/bulkhead/internal/testkit/roottest"
 )
@@ -122,8 +123,14 @@ func restore(t *testing.T, fixture *Fixture) {
 	must(t, fixture.AwaitAgreement(ctx))
 	list, err := fixture.Policies(ctx, "n1")
 	must(t, err)
+	deletion := api.ApplyRequest{Do: api.DoDelete}
 	for name := range list {
-		must(t, fixture.Delete(ctx, "n1", strings.TrimPrefix(name, "NetworkPolicy shop/")))
+		name = strings.TrimPrefix(name, "NetworkPolicy shop/")
+		deletion.Names = append(deletion.Names, api.PolicyName{Kind: "NetworkPolicy", Namespace: "shop", Name: name})
+	}
+	if len(list) > 0 {
+		_, err = fixture.API("n1").Apply(ctx, deletion)
+		must(t, err)
 	}
 	must(t, fixture.AwaitAgreement(ctx))
 	if t.Failed() {

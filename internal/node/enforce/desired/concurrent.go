@@ -35,10 +35,11 @@ type lostWrite struct {
 	ref          state.PolicyRef // zero unless it is a policy or a shadow
 	winner       gossip.Record
 	own, winning lineage
+	merged       string // the text with both changes; see [State.merge]
 }
 
-// lostWrites returns the lost writes of the keys that records concern, and settles those that are included.
-func (st *State) lostWrites(records []gossip.Record) (out []lostWrite) {
+// lostWrites returns the lost writes of the keys that records concern, and the keys whose writes are included.
+func (st *State) lostWrites(records []gossip.Record) (out []lostWrite, included []gossip.ID) {
 	keys := st.hooks.Replicator.ReplicatedKeys()
 	seen := map[gossip.ID]bool{}
 	for _, rec := range records {
@@ -61,7 +62,7 @@ func (st *State) lostWrites(records []gossip.Record) (out []lostWrite) {
 		}
 		switch {
 		case !exists || st.now().Sub(written.Time()) > lineageLife:
-			st.settle(id)
+			included = append(included, id)
 		case winner.Node == st.cfg.Node: // its own write wins
 		case !known && endsUnseenSwitch(winner, written):
 			out = append(out, w)
@@ -69,73 +70,107 @@ func (st *State) lostWrites(records []gossip.Record) (out []lostWrite) {
 		case winning.lacks(st.cfg.Node, written) && !slices.Contains(st.KeptKeys(), id):
 			out = append(out, w)
 		default:
-			st.settle(id)
+			included = append(included, id)
 		}
 	}
-	return out
+	return out, included
 }
 
-// settle deletes this node's lineage of a key. After an error, the next record of that key repeats the check.
-func (st *State) settle(id gossip.ID) {
-	_, _ = st.hooks.Replicator.ReplicatedKeys().Set(ClassLineage, lineageKey(st.cfg.Node, id), nil)
+// settle deletes this node's lineages of some keys. After an error, the next record of a key repeats the check.
+func (st *State) settle(ids []gossip.ID) {
+	keys := st.hooks.Replicator.ReplicatedKeys()
+	var deletions []gossip.Record
+	for _, id := range ids {
+		if rec, err := keys.Draft(ClassLineage, lineageKey(st.cfg.Node, id), nil); err == nil {
+			deletions = append(deletions, rec)
+		}
+	}
+	if len(deletions) > 0 {
+		_ = keys.Put(deletions...)
+	}
 }
 
-// mergeLost merges the lost writes of the keys that some applied records concern, or reports them.
+// mergeLost merges the lost writes of the keys that some applied records concern, as one change, or reports them.
 func (st *State) mergeLost(ctx context.Context, records []gossip.Record) {
-	for _, w := range st.lostWrites(records) {
+	lost, settled := st.lostWrites(records)
+	var merged []lostWrite
+	for _, w := range lost {
 		switch {
 		case !st.agrees(w.winner):
 			continue // the winner is not active here yet
 		case w.winner.Class != ClassPolicy:
 			st.reportLostMode(w)
 		default:
-			merged, err := st.merge(ctx, w)
-			if merged {
+			differs, err := st.merge(&w)
+			if differs {
+				merged = append(merged, w)
 				continue // the merge is a new write
 			}
 			if err != nil {
 				st.alertLost(w, err.Error(), st.remedy(w))
 			}
 		}
-		st.settle(w.winner.ID())
+		settled = append(settled, w.winner.ID())
 	}
+
+	if err := st.writeMerged(ctx, merged); err != nil {
+		for _, w := range merged {
+			st.alertLost(w, err.Error(), st.remedy(w))
+			settled = append(settled, w.winner.ID())
+		}
+	}
+	st.settle(settled)
 }
 
-// merge writes the active winner of a lost write with the lost change. It returns false and no error if the winner has
-// that change already.
-func (st *State) merge(ctx context.Context, w lostWrite) (merged bool, err error) {
-	p := st.newPlan(causeConcurrent)
-	winner := p.Wanted[w.ref]
+// merge sets w.merged to the active winner with the lost change. It returns false and no error if the winner has that
+// change already.
+func (st *State) merge(w *lostWrite) (differs bool, err error) {
+	winner := st.Snapshot().Policies.ByRef[w.ref]
 	if winner.From != "" && !isFromAPI(&winner) {
 		return false, nil // another source has replaced both
 	}
-	versions, err := st.versionsOf(w)
+	versions, err := st.versionsOf(*w)
 	if err != nil {
 		return false, err
 	}
-	text, err := policytext.Carry(versions[len(versions)-1], versions[0], winner.Text)
+	w.merged, err = policytext.Carry(versions[len(versions)-1], versions[0], winner.Text)
 	if err == nil {
-		err = st.checkMerge(w.ref, text, winner.Text, versions)
+		err = st.checkMerge(w.ref, w.merged, winner.Text, versions)
 	}
 	switch {
-	case err != nil || state.SameText(text, winner.Text):
+	case err != nil || state.SameText(w.merged, winner.Text):
 		return false, err
 	case st.Signing.Verifies():
 		return false, errors.New("the merged policy would have no signature")
 	case st.pending.Get() != nil:
 		return false, errors.New("a change awaits confirmation")
 	}
+	return true, nil
+}
 
-	p.Message = "with the change from " + w.winner.Node
-	p.merges = []lineage{w.own, w.winning}
-	if err := p.put(w.ref, text); err != nil {
-		return false, err
+// writeMerged commits and applies the merged texts of lost writes.
+func (st *State) writeMerged(ctx context.Context, list []lostWrite) error {
+	if len(list) == 0 {
+		return nil
 	}
+	p := st.newPlan(causeConcurrent)
+	p.merges = map[gossip.ID][]lineage{}
+	var winners []string
+	for _, w := range list {
+		if err := p.put(w.ref, w.merged); err != nil {
+			return err
+		}
+		p.merges[w.winner.ID()] = []lineage{w.own, w.winning}
+		winners = append(winners, w.winner.Node)
+	}
+	slices.Sort(winners)
+	p.Message = "with the change from " + strings.Join(slices.Compact(winners), ", ")
+
 	if err := p.finish(); err != nil {
-		return false, err
+		return err
 	}
-	_, err = st.commitAndApply(ctx, p)
-	return err == nil, err
+	_, err := st.commitAndApply(ctx, p)
+	return err
 }
 
 // checkMerge verifies a merged text by its effect, because rules that differ as text can still name the same call. It

@@ -133,7 +133,7 @@ func (p *Plan) draftLineages(keys *gossip.State, drafts []gossip.Record) (out []
 		if !tracked {
 			continue
 		}
-		parents := p.merges
+		parents := p.merges[rec.ID()]
 		if parents == nil {
 			parents = []lineage{parentOf(keys, rec, store.HashOf(replaced))}
 		}

@@ -56,7 +56,7 @@ type Plan struct {
 	modeWrites []write     // the replicated mode keys that the plan changes
 	kept       []gossip.ID // see [State.KeptKeys]
 	unreadable []state.Unreadable
-	merges     []lineage // of the concurrent writes whose merge it is
+	merges     map[gossip.ID][]lineage // of the concurrent writes whose merge it is
 
 	overridden func() map[store.PolicyRef]policy.Policy // see Hooks
 }

@@ -26,7 +26,20 @@ func (st *State) ApplyRemote(ctx context.Context, read func() []gossip.Record, r
 	st.change.Lock()
 	defer st.change.Unlock()
 	records := read()
+	if len(records) == 0 {
+		return true
+	}
+
+	// The switch does not wait for the store. It is lifted together with other changes, unless those cannot be stored.
+	differs := func(rec gossip.Record) bool { return !st.agrees(rec) }
+	if slices.ContainsFunc(records, decidesSwitch) && !slices.ContainsFunc(records, differs) {
+		st.followSwitch(ctx, st.overlayFor(records))
+	}
+
 	stored, err := st.applyRecords(ctx, records, report)
+	if !stored {
+		st.followSwitch(ctx, st.overlayFor(records))
+	}
 	if err == nil {
 		return stored
 	}
@@ -38,6 +51,23 @@ func (st *State) ApplyRemote(ctx context.Context, read func() []gossip.Record, r
 		}
 	}
 	return stored
+}
+
+// overlayFor returns the function that applies the emergency switch to the modes that result from some records. It lifts
+// the switch only if the record that does so is among them, and not one that has arrived since.
+func (st *State) overlayFor(records []gossip.Record) func(*Modes) (*Modes, bool) {
+	r := st.replicated()
+	isCurrent := func(rec gossip.Record) bool {
+		if !decidesSwitch(rec) {
+			return false
+		}
+		current, _ := r.get(rec.ID())
+		return current.Time == rec.Time
+	}
+	if slices.ContainsFunc(records, isCurrent) {
+		return r.overlay
+	}
+	return r.overlayUnlifted
 }
 
 // CauseCluster is the cause of a generation that another node wrote.
@@ -134,7 +164,7 @@ func (st *State) applyRecords(ctx context.Context, records []gossip.Record,
 	if len(modes) > 0 {
 		p.Modes = p.Modes.Rewrite(modes)
 	}
-	p.Modes, _ = st.replicated().overlay(p.Modes)
+	p.Modes, _ = st.overlayFor(records)(p.Modes)
 	if len(p.Modes.Own) > state.MaxModes {
 		return true, fmt.Errorf("%d services with a mode of their own, limit %d", len(p.Modes.Own), state.MaxModes)
 	}
@@ -143,6 +173,9 @@ func (st *State) applyRecords(ctx context.Context, records []gossip.Record,
 	}
 	p.modeWrites = st.replicated().modeWrites(p.ModesBefore, p.Modes)
 	p.stamp()
+	if p.Change.Generation != nil {
+		p.Change.Said = p.Records // after a crash, an older gossip state would revert a part of the change
+	}
 	_, err = st.commitAndApply(ctx, p)
 	st.health.WarnIf("cluster follow", err != nil, "a change from another node is not active: %v", err)
 	return err == nil, nil

@@ -87,16 +87,23 @@ func (st *State) stampSwitch(ctx context.Context, p *Plan) {
 	}
 }
 
-// FollowSwitch applies the switch as the replicated keys have it.
+// FollowSwitch turns the switch on if the replicated keys have it on. [State.ApplyRemote] lifts it.
 func (st *State) FollowSwitch(ctx context.Context) {
+	if st.followSwitch(ctx, st.replicated().overlayUnlifted) {
+		_ = st.storeSwitch(0) // the status reports it, and Run retries
+	}
+}
+
+// followSwitch activates the switch that overlay returns without storing it, and reports whether it has changed.
+func (st *State) followSwitch(ctx context.Context, overlay func(*Modes) (*Modes, bool)) bool {
 	st.publishing.Lock()
 	p := st.newPlan(CauseCluster)
 	rec, _ := st.replicated().get(SwitchID)
-	p.Modes, _ = st.replicated().overlay(p.Modes)
+	p.Modes, _ = overlay(p.Modes)
 	st.current.Store(st.current.Load().With(p.Before, p.Modes))
 	st.publishing.Unlock()
 	if p.Modes == p.ModesBefore {
-		return
+		return false
 	}
 	p.Remote = true
 	p.Records = []gossip.Record{rec}
@@ -104,7 +111,7 @@ func (st *State) FollowSwitch(ctx context.Context) {
 	p.Planned = p.Began
 	p.Stored = p.Began
 	st.syncWorkloads(ctx, p)
-	_ = st.storeSwitch(0) // the status reports it, and Run retries
+	return true
 }
 
 func (st *State) replicated() replicated {
@@ -117,7 +124,7 @@ func (st *State) replicated() replicated {
 // underSwitch applies the current emergency switch to m, which are modes of the plan p. The switch may have changed
 // since p was computed, because it does not wait for the change lock. The caller holds the publishing lock.
 func (st *State) underSwitch(p *Plan, m *Modes) *Modes {
-	if next, ok := st.replicated().overlay(m); ok {
+	if next, ok := st.replicated().overlayUnlifted(m); ok {
 		return next
 	}
 	if sw := st.current.Load().Modes.Switch; sw != nil && !sw.Same(p.ModesBefore.Switch) {

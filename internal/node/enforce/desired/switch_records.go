@@ -47,6 +47,20 @@ func decodeSwitch(rec gossip.Record) (v switchValue, on bool) {
 	return v, err == nil && !v.Since.IsZero()
 }
 
+// TurnsSwitchOn reports whether a record turns the emergency switch on. It is [gossip.Config.Urgent].
+func TurnsSwitchOn(rec gossip.Record) bool {
+	if rec.ID() != SwitchID {
+		return false
+	}
+	_, on := decodeSwitch(rec)
+	return on
+}
+
+// decidesSwitch reports whether a record can turn the emergency switch on or off.
+func decidesSwitch(rec gossip.Record) bool {
+	return rec.ID() == SwitchID || rec.ID() == modeID(state.All)
+}
+
 const (
 	maskPrefix   = "# covered by the emergency switch "
 	liftedPrefix = "# restored after the emergency switch\n"
@@ -159,6 +173,16 @@ func (r replicated) overlay(m *Modes) (*Modes, bool) {
 		return err == nil && state.EqualModes(recorded, &mode) // otherwise the later record is not applied yet
 	}
 	return m.SwitchedOn(v.Since, v.Who, overrides), true
+}
+
+// overlayUnlifted is like overlay, but leaves the switch on. Its end must wait for the records that arrived with it, which
+// may repair the policies.
+func (r replicated) overlayUnlifted(m *Modes) (*Modes, bool) {
+	next, known := r.overlay(m)
+	if m.Switch != nil && next.Switch == nil {
+		return m, known
+	}
+	return next, known
 }
 
 // Masks returns the records that make earlier releases agree with the switch, given that drafts will be published.

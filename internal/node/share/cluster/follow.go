@@ -8,21 +8,21 @@ import (
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/gossip"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/apirow"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/desired"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/routine"
 )
 
 const (
-	// gatherKeys is how long changed keys are batched: one change arrives in several messages and should be applied
-	// whole.
-	gatherKeys = 15 * time.Millisecond
+	// behindAfter is how long this node may lack an announced change before its status reports that.
+	behindAfter = 3 * time.Second
 	// refollow is the delay before replicated keys that could not be stored are retried.
 	refollow = 2 * time.Second
 )
 
-// keyQueue has the replicated keys that have yet to be applied.
+// keyQueue has the replicated keys to apply in addition to those that were received.
 type keyQueue struct {
-	filled chan struct{} // size 1: keys were added
+	filled chan struct{} // size 1: keys were added or received
 
 	mu  sync.Mutex
 	ids map[gossip.ID]struct{}
@@ -55,41 +55,51 @@ func (q *keyQueue) take() []gossip.ID {
 
 // routineReplicatedKeys applies the policies and modes of other nodes until ctx ends.
 func (c *Member) routineReplicatedKeys(ctx context.Context) error {
-	wait := gatherKeys
-	for routine.Wait(ctx, c.queue.filled) && routine.Sleep(ctx, wait) {
-		wait = gatherKeys
-		complete, incomplete := c.partial.splitComplete(c.State, c.queue.take())
-		c.queue.add(incomplete...)
-		stored := c.follow(ctx, complete)
-		if !stored {
-			c.queue.add(complete...)
-			wait = refollow
+	legacy := legacyChanges{}
+	for routine.Wait(ctx, c.queue.filled) {
+		if c.hasLegacyMember() {
+			legacy.await(ctx, c.State)
+		}
+		if stored := c.follow(ctx, nil); !stored {
+			routine.Sleep(ctx, refollow)
 		}
 	}
 	return nil
 }
 
-// follow applies replicated keys and reports whether they could be stored.
-func (c *Member) follow(ctx context.Context, ids []gossip.ID) bool {
-	if len(ids) == 0 {
-		return true
-	}
+// follow applies the received and the queued keys as one change, and reports whether that could be stored. Otherwise they
+// are queued again, as are the records that postpone selects. postpone may be nil.
+func (c *Member) follow(ctx context.Context, postpone func(gossip.Record) bool) bool {
+	var taken []gossip.ID
+
 	// read returns the records for the desired state. It applies those about forgotten nodes itself.
 	read := func() (records []gossip.Record) {
-		for _, id := range ids {
-			rec, known := c.State.Look(id.Class, id.Key)
-			if !known {
-				continue
-			}
-			if id.Class == gossip.ClassForget {
+		for _, rec := range c.State.TakeRecords(c.queue.take()...) {
+			switch {
+			case rec.Class == gossip.ClassForget:
 				c.forget(rec)
-			} else {
+			case postpone != nil && postpone(rec):
+				c.queue.add(rec.ID())
+			default:
 				records = append(records, rec)
+				taken = append(taken, rec.ID())
 			}
 		}
 		return records
 	}
 	stored := c.desired.ApplyRemote(ctx, read, c.refusals.note)
 	c.refusals.report()
+
+	if !stored {
+		c.queue.add(taken...)
+	}
 	return stored
+}
+
+// warnIfBehind sets a warning while this node cannot fetch a change that other members have announced.
+func (c *Member) warnIfBehind() {
+	ahead := c.State.Behind(behindAfter)
+	c.health.WarnIf("cluster behind", len(ahead) > 0,
+		"this node is behind: it has not received a change from %s, and keeps its last complete policies and modes; "+
+			"check TCP port %d between the nodes, and see: bulkhead cluster status", apirow.FirstNames(ahead), c.settings.Bind.Port())
 }

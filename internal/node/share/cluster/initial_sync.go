@@ -34,18 +34,8 @@ func (c *Member) followAll(ctx context.Context) {
 	}
 
 	// Whether the state of a later member conflicts depends on the local workloads, which are not restored yet.
-	list = slices.DeleteFunc(list, func(id gossip.ID) bool {
-		rec, _ := c.State.Look(id.Class, id.Key)
-		later := c.desired.BroughtLater(rec)
-		if later {
-			c.queue.add(id)
-		}
-		return later
-	})
-	stored := c.follow(ctx, list)
-	if !stored {
-		c.queue.add(list...)
-	}
+	c.queue.add(list...)
+	c.follow(ctx, c.desired.BroughtLater)
 }
 
 // seed publishes stored policies and modes that the cluster lacks. Those from before the node joined get an early

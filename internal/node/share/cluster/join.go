@@ -7,6 +7,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/gossip"
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/desired"
 	"github.com/bulkhead-firewall/bulkhead/internal/version"
 )
 
@@ -96,6 +97,7 @@ func (c *Member) gossipConfig() (gossip.Config, error) {
 		Now:       c.now,
 		Handlers:  map[string]gossip.Handler{},
 		Check:     c.desired.Signing.CheckRecord,
+		Urgent:    desired.TurnsSwitchOn,
 		Trust:     c.desired.Signing.Hash(),
 		Alarm:     c.onAlarm,
 		Orphaned:  c.departures.add,

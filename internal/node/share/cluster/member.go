@@ -60,7 +60,6 @@ type Member struct {
 
 	// Policies and modes.
 	queue        *keyQueue
-	partial      partialChanges
 	refusals     *refusals
 	rollout      *rollout
 	propagation  convergence
@@ -106,7 +105,6 @@ func New(e env.Env, alerts *alerting.Pipeline, desired *desired.State, setup *ne
 		starts:       starts{byWorkload: map[string]*start{}},
 		newKeys:      make(chan gossip.Alarm, 16),
 		queue:        newKeyQueue(),
-		partial:      partialChanges{reporter: r, byWriter: map[string]partialChange{}},
 		refusals:     newRefusals(r),
 		rollout:      newRollout(),
 		modesChanged: make(chan struct{}, 1),
@@ -141,6 +139,7 @@ func (c *Member) routineCluster(ctx context.Context) error {
 			c.publishRouters()
 			c.warnIfNotJoined()
 			c.warnIfUDPBlocked()
+			c.warnIfBehind()
 		}
 	}
 }
@@ -166,7 +165,9 @@ func (c *Member) applyChanges() {
 	}
 	c.noteModes(keys)
 	c.receiveEndpoints(endpoints)
-	c.queue.add(keys...)
+	if len(keys) > 0 {
+		routine.Wake(c.queue.filled)
+	}
 }
 
 // Run exchanges changes with the other nodes until ctx ends.

@@ -4,14 +4,14 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/gossip"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/desired"
 )
 
 // Policies, modes and forgotten nodes are replicated keys. A local change is prepared, committed with its records,
 // published and applied; other nodes apply it as a plan of their own (follow.go). Records stay in the store with
-// their timestamps until a stored snapshot contains them, so a crash loses no acknowledged write.
+// their timestamps until a stored snapshot contains them, so a crash loses no acknowledged write, and no part of a
+// received change.
 
 // ReplicatedKeys returns the replicated keys, or nil on a single node.
 func (c *Member) ReplicatedKeys() *gossip.State {
@@ -27,18 +27,7 @@ func (c *Member) Prepare(p *desired.Plan) ([]gossip.Record, error) {
 		return nil, nil
 	}
 	c.queue.add(c.desired.KeptKeys()...) // the plan may end their conflicts
-	out, err := p.Draft(c.State)
-	if err != nil {
-		return nil, err
-	}
-	group, ok, err := c.groupWrites(out)
-	if err != nil {
-		return nil, api.Errorf(api.Internal, "%v; nothing was changed", err)
-	}
-	if ok {
-		out = append([]gossip.Record{group}, out...)
-	}
-	return out, nil
+	return p.Draft(c.State)
 }
 
 // Publish publishes prepared records.

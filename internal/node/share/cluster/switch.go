@@ -20,7 +20,7 @@ func isSwitch(rec gossip.Record) bool { return rec.ID() == desired.SwitchID }
 
 // push sends records to all members over TCP if they change the emergency switch, or if a broadcast would not arrive.
 func (c *Member) push(list []gossip.Record) {
-	if !slices.ContainsFunc(list, isSwitch) && !c.UDPBlocked() {
+	if !slices.ContainsFunc(list, isSwitch) && !c.UDPBlocked() && !c.hasLegacyMember() {
 		return
 	}
 	nodes := c.others(gossip.Alive)
@@ -40,7 +40,7 @@ func (c *Member) noteModes(ids []gossip.ID) {
 	}
 }
 
-// routineSwitch applies the emergency switch of other nodes until ctx ends. It is separate from
+// routineSwitch applies the emergency switch when another node turns it on, until ctx ends. It is separate from
 // routineReplicatedKeys, which waits for other changes and for the store.
 func (c *Member) routineSwitch(ctx context.Context) error {
 	mask := time.After(maskDelay) // nil while no write of the masks is scheduled
@@ -71,6 +71,7 @@ func (c *Member) writeMasks() {
 		c.log.Warn("nodes of earlier releases may not follow the emergency switch", "err", err)
 	}
 	c.journal.markDirty()
+	c.push(list)
 	for _, rec := range list {
 		c.queue.add(rec.ID())
 	}
