@@ -154,7 +154,7 @@ func (st *State) numberGeneration(ctx context.Context, p *Plan) {
 func (st *State) noteStored(p *Plan) {
 	if g := p.Change.Generation; g != nil {
 		p.committed = g.Number
-		st.newest.Store(g.Time.UnixNano())
+		st.clock.newest.Store(g.Time.UnixNano())
 	}
 	if p.Change.Pending != nil && *p.Change.Pending != nil {
 		st.pending.Set(*p.Change.Pending)
@@ -236,6 +236,7 @@ func (st *State) draft(p *Plan) ([]gossip.Record, error) {
 func (st *State) makeCurrent(p *Plan) {
 	st.alertExpired(p.Before, p.At)
 	st.installPlan(p)
+	st.releaseUnneededTime(p.After)
 	st.dropUnreadable(p.replaces)
 	st.updateKept()
 	st.notify(p)

@@ -15,19 +15,7 @@ const (
 	expiryEvery = time.Second
 	// expiresSoon is how long before its expiry a rule is listed in the status.
 	expiresSoon = 7 * 24 * time.Hour
-	// clockSlack is how far the clock may be behind the newest generation without a warning.
-	clockSlack = time.Minute
 )
-
-// ExpiryNow returns the time against which rules expire. It is never earlier than the newest generation, so a machine
-// that boots with its clock in the past does not restore expired rules.
-func (st *State) ExpiryNow() time.Time {
-	now := st.now()
-	if newest := time.Unix(0, st.newest.Load()); newest.After(now) {
-		return newest
-	}
-	return now
-}
 
 // routineExpiry removes expired rules and retries storing the emergency switch until ctx ends.
 func (st *State) routineExpiry(ctx context.Context) error {
@@ -39,10 +27,8 @@ func (st *State) routineExpiry(ctx context.Context) error {
 
 // expireRules applies the rules that are valid at the current time. Setting the clock back restores expired rules.
 func (st *State) expireRules(ctx context.Context) {
+	st.watchClock()
 	now := st.ExpiryNow()
-	behind := now.Sub(st.now())
-	st.health.WarnIf("clock", behind > clockSlack,
-		"the clock is %v behind the newest change of policies: rules expire by the time of that change", behind.Round(time.Second))
 	if !st.expiryDue(now) {
 		return
 	}

@@ -4,6 +4,8 @@ import "github.com/bulkhead-firewall/bulkhead/internal/model/state"
 
 const MaxPolicies = state.MaxPolicies
 
+type ClockAnchor = clockAnchor
+
 var (
 	ExpireRules    = (*State).expireRules
 	ReloadPolicies = (*State).reloadPolicies

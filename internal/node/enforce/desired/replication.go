@@ -29,6 +29,7 @@ func (st *State) ApplyRemote(ctx context.Context, read func() []gossip.Record, r
 	if len(records) == 0 {
 		return true
 	}
+	st.confirmClock(records)
 
 	// The switch does not wait for the store. It is lifted together with other changes, unless those cannot be stored.
 	differs := func(rec gossip.Record) bool { return !st.agrees(rec) }

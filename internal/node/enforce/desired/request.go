@@ -57,6 +57,9 @@ func (st *State) planRequest(r api.ApplyRequest, o change.Options) (p *Plan, err
 	if p.Exhausts != nil && !o.Preview && r.Do != api.DoLift { // lifting the switch restores what was accepted before
 		return nil, api.Errorf(api.BadRequest, "%v; nothing was changed", p.Exhausts)
 	}
+	if err := st.checkExpiries(p); err != nil && len(p.Reverted) == 0 {
+		return nil, err
+	}
 	if r.Do == api.DoMerge {
 		return p, nil // its records were verified when they arrived
 	}

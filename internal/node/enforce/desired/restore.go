@@ -120,9 +120,7 @@ func (st *State) restoreClock() error {
 		return err
 	}
 	st.swapSnapshot(func(next *Snapshot) { next.Generation = n })
-	if !at.IsZero() {
-		st.newest.Store(at.UnixNano())
-	}
+	st.holdTime(n, at)
 	if checked.Before(at) {
 		checked = at
 	}
@@ -155,6 +153,7 @@ func (st *State) restorePolicyFolder(byRef map[store.PolicyRef]Policy) error {
 		return err
 	}
 	st.swapSnapshot(func(next *Snapshot) { next.Policies = policies })
+	st.releaseUnneededTime(policies)
 	st.policyFiles = before
 	return nil
 }

@@ -70,7 +70,7 @@ type State struct {
 	unstored    atomic.Pointer[unstoredSwitch]
 
 	pending       *history.Confirmation
-	newest        atomic.Int64              // time of the newest generation, in Unix nanoseconds
+	clock         expiryClock
 	expiryChecked atomic.Int64              // time of the last check for expired rules, in Unix nanoseconds
 	joined        atomic.Pointer[time.Time] // when this node joined its cluster, while it waits for a history
 	dirLint       atomic.Pointer[policyDirLint]
