@@ -15,4 +15,7 @@ type Kubernetes struct {
 	Lag     float64        `json:"lag"`               // seconds from receiving the latest policy until it was active
 	Missing []string       `json:"missing,omitempty"` // kinds that cannot be read, and why
 	Wrong   []string       `json:"wrong,omitempty"`   // objects that are not active as written
+
+	Digest   string `json:"digest,omitempty"`   // equal on nodes that have the same policies and modes from the server
+	Applying bool   `json:"applying,omitempty"` // the workloads are still receiving them
 }

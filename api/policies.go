@@ -166,6 +166,8 @@ type Preview struct {
 
 	Reversal *Reversal `json:"reversal,omitempty"` // of an undo
 
+	Order *WriteOrder `json:"order,omitempty"` // of a change to objects of the Kubernetes API
+
 	Token string `json:"token,omitempty"` // for ApplyRequest.Token
 }
 

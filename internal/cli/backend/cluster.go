@@ -38,10 +38,15 @@ type Cluster struct {
 	daemon  *api.Client                 // sends requests through the tunnel, or to graphs once that is set
 	options Options
 	pending pending
+
+	previewed atomic.Pointer[api.WriteOrder] // of the last preview that a command has received
 }
 
 // New returns a Cluster that reaches a daemon through tunnel. Call Close when done.
 func New(kube *clusterconn.Client, tunnel http.RoundTripper, o Options) *Cluster {
+	if o.Warn == nil {
+		o.Warn = func(string, ...any) {}
+	}
 	b := &Cluster{kube: kube, tunnel: tunnel, options: o}
 	b.daemon = api.NewClientWithTransport("the cluster", forwarder{b})
 	b.pending.Confirmation = history.NewConfirmation(processClock())
@@ -64,7 +69,12 @@ func (b *Cluster) preview(ctx context.Context, r api.ApplyRequest) (api.Preview,
 		r.Kubernetes = false
 		return b.daemon.Preview(ctx, r)
 	}
-	return b.previewPlan(ctx, p)
+	preview, err := b.previewPlan(ctx, p)
+	if preview.Order != nil && !p.only {
+		preview.Risks = append(preview.Risks, preview.Order.Gaps...)
+		b.previewed.Store(preview.Order)
+	}
+	return preview, err
 }
 
 func (b *Cluster) previewPlan(ctx context.Context, p *plan) (api.Preview, error) {
@@ -76,6 +86,7 @@ func (b *Cluster) previewPlan(ctx context.Context, p *plan) (api.Preview, error)
 	preview, err := b.daemon.Preview(ctx, r)
 	if graphs := b.graphs.Load(); graphs != nil {
 		preview, err = graphs.Preview(ctx, r)
+		noteUnconfirmable(p, preview.Order)
 	}
 	preview.Warnings = append(preview.Warnings, p.warnings...)
 	if p.undo != nil {
@@ -114,6 +125,7 @@ func (b *Cluster) apply(ctx context.Context, r api.ApplyRequest) (api.ApplyResul
 	if err != nil {
 		return api.ApplyResult{}, b.withModeRemedy(ctx, p, withSuffix(err, "; nothing was changed"))
 	}
+	b.planOrder(ctx, p, changes)
 	result := resultOf(edits, changes)
 	write := b.writeChange
 	if p.undo != nil {
@@ -163,12 +175,11 @@ func (b *Cluster) checkRequest(ctx context.Context, r api.ApplyRequest, p *plan)
 	if err != nil {
 		return 0, err
 	}
+	p.order = preview.Order
 	return within, change.CheckToken(r.Token, preview.Token)
 }
 
-// edits reads the live objects and returns the edits of a plan, in an order that denies no allowed connection in between:
-// first the Namespaces whose modes cannot begin to enforce, then created and updated policies by their [phase], then deleted
-// policies, and last the Namespaces whose modes may begin to enforce.
+// edits reads the live objects and returns the edits of a plan. Namespaces whose modes cannot begin to enforce come first.
 func (b *Cluster) edits(ctx context.Context, p *plan) ([]edit, error) {
 	var edits []edit
 	for _, d := range p.puts {
@@ -178,7 +189,6 @@ func (b *Cluster) edits(ctx context.Context, p *plan) ([]edit, error) {
 		}
 		edits = append(edits, edit{live, applied(live, d.object)})
 	}
-	sortByPhase(edits)
 	for _, live := range p.deletes {
 		edits = append(edits, edit{live, nil})
 	}

@@ -2,7 +2,6 @@ package backend
 
 import (
 	"context"
-	"slices"
 	"sync"
 	"time"
 
@@ -101,7 +100,7 @@ func (b *Cluster) decline(ctx context.Context, r api.ApplyRequest) (api.ApplyRes
 		return api.ApplyResult{}, api.Errorf(api.Conflict, "the unconfirmed change was rolled back already")
 	}
 	var back []edit
-	for _, e := range slices.Concat(p.done.first, p.done.last) {
+	for _, e := range p.done.edits() {
 		back = append(back, edit{before: e.after, after: e.before})
 	}
 	defer p.settleLocked(history.StateRolledBack)

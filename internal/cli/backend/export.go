@@ -153,7 +153,7 @@ func (b *Cluster) moveModes(ctx context.Context, e *Export) error {
 	if err != nil || len(changes) == 0 {
 		return err
 	}
-	if _, err := b.commit(ctx, changes); err != nil {
+	if _, err := b.commit(ctx, changes, nil); err != nil {
 		return err
 	}
 	return b.settle(ctx, &plan{labels: e.labels, overrides: e.services})

@@ -29,6 +29,7 @@ type cluster struct {
 	client  *api.Client // through backend
 
 	otherNode api.Kubernetes // in the status
+	onStatus  func()         // if set, it is called before each status
 }
 
 // newCluster starts a cluster in which api and web have connected to db, in the namespace shop.
@@ -105,6 +106,9 @@ func (c *cluster) RoundTrip(r *http.Request) (*http.Response, error) {
 	case "GET " + api.PathPolicies:
 		return respond(q.Policies(r.Context()))
 	case "GET " + api.PathStatus:
+		if c.onStatus != nil {
+			c.onStatus()
+		}
 		return respond(api.Status{Nodes: []api.NodeStatus{{Node: "node1", Kubernetes: c.node.Kubernetes.Status()}, {Node: "node2", Kubernetes: &c.otherNode}}}, nil)
 	case "GET " + api.PathModes:
 		return respond(q.Modes(r.Context()))

@@ -179,4 +179,6 @@ type edit struct{ before, after *object }
 
 func (e edit) object() *object { return cmp.Or(e.after, e.before) }
 
+func (e edit) isOfPolicy() bool { return e.object().Kind != "Namespace" }
+
 func (e edit) isUpdate() bool { return e.before != nil && e.after != nil }

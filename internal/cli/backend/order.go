@@ -1,101 +1,158 @@
 package backend
 
 import (
-	"cmp"
 	"context"
-	"reflect"
 	"slices"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/change"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/sequence"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
+	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// Kubernetes has no transaction across objects, so the daemons enforce each state between the writes of a change. This
-// file orders the writes so that a rule that moves to another policy is never absent.
+// Kubernetes has no transaction across objects, so the daemons enforce each state between the writes of a change. A
+// preview has a safe order for them, from package sequence. This file turns that order into steps.
 
-// phase is the place of an edit in that order.
-type phase int
+// step is one write. All nodes receive the steps of a stage before the next stage begins.
+type step struct {
+	edit
+	stage int
+}
 
-const (
-	adding    phase = iota // an active policy only gets rules
-	creating               // a policy with rules becomes active, and may isolate
-	replacing              // an active policy gets some rules and loses others
-	removing               // no rule is added
-)
-
-// rules returns the rules that a policy enforces, each with its direction. o may be nil.
-func (o *object) rules() (out []any) {
-	if o == nil || o.isShadow() {
-		return nil
+// planOrder sets the order of a plan, and reports the gaps that no preview has shown.
+func (b *Cluster) planOrder(ctx context.Context, p *plan, edits []edit) {
+	if len(edits) < 2 || !slices.ContainsFunc(edits, edit.isOfPolicy) {
+		p.order = nil
+		return
 	}
-	for _, field := range []string{"ingress", "egress", "cidrs"} {
-		list, _ := o.Spec[field].([]any)
-		for _, rule := range list {
-			out = append(out, []any{field, withoutDefaults(rule)})
+	if p.order == nil {
+		ctx, cancel := context.WithTimeout(ctx, settleTime)
+		defer cancel()
+		preview, _ := b.previewPlan(ctx, p) // objects must also be writable while no daemon answers
+		p.order = preview.Order
+	}
+	if p.order == nil {
+		p.order = orderWithoutCluster(edits)
+	}
+
+	shown := b.previewed.Swap(nil)
+	for _, gap := range p.order.Gaps {
+		if shown == nil || !slices.Contains(shown.Gaps, gap) {
+			b.options.Warn("%s", gap)
 		}
+	}
+}
+
+// orderWithoutCluster orders edits if the daemons are down or older, or a team writes to several namespaces. It knows
+// neither the pods nor the other policies, and assumes that everything is enforced.
+func orderWithoutCluster(edits []edit) *api.WriteOrder {
+	before, after := map[state.PolicyRef]state.Policy{}, map[state.PolicyRef]state.Policy{}
+	add := func(to map[state.PolicyRef]state.Policy, o *object) {
+		if p, _, usable := policy.ParseClosed("", []byte(o.version())); o != nil && usable {
+			to[state.PolicyRefOf(&p)] = state.Policy{Policy: p, From: state.SourceKubernetes}
+		}
+	}
+	for _, e := range edits {
+		if e.isOfPolicy() {
+			add(before, e.before)
+			add(after, e.after)
+		}
+	}
+
+	now, index := time.Now(), identity.NewIndex("")
+	policies, err := state.NewPolicies(before, now)
+	if err == nil {
+		modes := state.NewModes(state.Config{Default: policy.Enforce}, index)
+		p := change.New((&state.State{View: index.View()}).With(policies, modes), now)
+		p.Wanted = after
+		if err = p.Finish(); err == nil {
+			return sequence.Of(&p, index.View())
+		}
+	}
+	return &api.WriteOrder{Gaps: []string{"the objects are written in no particular order: " + err.Error()}}
+}
+
+// stepsOf arranges edits in an order, which may be nil. Of the edits that it omits, modes that cannot begin to enforce
+// come first. Policies, such as shadows, follow the ordered ones, and the other modes come last.
+func stepsOf(edits []edit, order *api.WriteOrder) (steps []step) {
+	if order == nil {
+		for _, e := range edits {
+			steps = append(steps, step{edit: e})
+		}
+		return steps
+	}
+	byName := map[api.PolicyName]edit{}
+	for _, e := range edits {
+		byName[e.object().name()] = e
+	}
+
+	finished := map[edit]bool{}
+	stage := 0
+	for _, w := range order.Writes {
+		e, planned := byName[w.Object]
+		if !planned || finished[e] {
+			continue
+		}
+		stage = w.Stage
+		if w.Interim == nil {
+			finished[e] = true
+			steps = append(steps, step{e, stage})
+		} else if o := interim(w, byName); o != nil {
+			steps = append(steps, step{edit{e.before, o}, stage})
+		}
+	}
+
+	var first, last []step
+	for _, e := range edits {
+		switch {
+		case finished[e]:
+		case e.isOfPolicy():
+			steps = append(steps, step{e, stage})
+		case beginsToEnforce(e):
+			last = append(last, step{e, stage + 1})
+		default:
+			first = append(first, step{e, -1})
+		}
+	}
+	return slices.Concat(first, steps, last)
+}
+
+// interim builds an intermediate version. It returns nil if the edits lack the version that it is based on.
+func interim(w api.ObjectWrite, edits map[api.PolicyName]edit) (out *object) {
+	var specs []map[string]any
+	for i, source := range w.Interim.Sources {
+		o := edits[source.Policy].after
+		if source.Before {
+			o = edits[source.Policy].before
+		}
+		if o == nil {
+			continue
+		}
+		if i == 0 && source.Policy == w.Object {
+			out = o.clone()
+		}
+		specs = append(specs, o.Spec)
+	}
+
+	if out != nil {
+		out.Spec = sequence.InterimSpec(out.Kind, specs, w.Interim.Isolates)
 	}
 	return out
 }
 
-// withoutDefaults returns a copy of a JSON value without the protocol that the API server fills in.
-func withoutDefaults(value any) any {
-	switch v := value.(type) {
-	case []any:
-		out := make([]any, len(v))
-		for i := range v {
-			out[i] = withoutDefaults(v[i])
+// netEdits returns the edits that some steps amount to, without intermediate versions.
+func netEdits(steps []step) (edits []edit) {
+	index := map[api.PolicyName]int{}
+	for _, s := range steps {
+		if i, repeated := index[s.object().name()]; repeated {
+			edits[i].after = s.after
+			continue
 		}
-		return out
-	case map[string]any:
-		out := map[string]any{}
-		for key := range v {
-			if key != "protocol" || v[key] != "TCP" {
-				out[key] = withoutDefaults(v[key])
-			}
-		}
-		return out
+		index[s.object().name()] = len(edits)
+		edits = append(edits, s.edit)
 	}
-	return value
-}
-
-// exceeds reports whether a has a rule that b lacks.
-func exceeds(a, b []any) bool {
-	return slices.ContainsFunc(a, func(rule any) bool {
-		return !slices.ContainsFunc(b, func(other any) bool { return reflect.DeepEqual(rule, other) })
-	})
-}
-
-func (e edit) phase() phase {
-	before, after := e.before.rules(), e.after.rules()
-	switch {
-	case !exceeds(after, before):
-		return removing
-	case e.before == nil || e.before.isShadow():
-		return creating
-	case exceeds(before, after):
-		return replacing
-	}
-	return adding
-}
-
-// sortByPhase orders the edits of policies, and keeps the order within a phase.
-func sortByPhase(edits []edit) {
-	phases := map[edit]phase{}
-	for _, e := range edits {
-		phases[e] = e.phase()
-	}
-	slices.SortStableFunc(edits, func(a, b edit) int { return cmp.Compare(phases[a], phases[b]) })
-}
-
-// handover delays the removal of rules until the rules that the same change added have arrived. Daemons watch each kind
-// separately, so only the writes of one kind reach them in order.
-type handover struct{ added []*document }
-
-// before waits until an edit may be written.
-func (h *handover) before(ctx context.Context, b *Cluster, e edit) {
-	overtakes := slices.ContainsFunc(h.added, func(d *document) bool { return d.Kind != e.object().Kind })
-	if overtakes && exceeds(e.before.rules(), e.after.rules()) {
-		_ = b.settle(ctx, &plan{puts: h.added}) // objects must also be writable while no daemon answers
-		h.added = nil
-	}
-	if e.phase() != removing {
-		h.added = append(h.added, generated(e.after.manifest()))
-	}
+	return edits
 }

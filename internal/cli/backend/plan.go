@@ -22,7 +22,8 @@ type plan struct {
 	// overrides are the services whose mode was set by command. Such a mode would override the labels, so the plan removes it.
 	overrides []string
 	warnings  []string
-	undo      *reversal // nil for other requests
+	undo      *reversal       // nil for other requests
+	order     *api.WriteOrder // see [Cluster.planOrder]
 }
 
 // plan translates a request. It returns nil for a request that the daemons handle themselves: the emergency switch,

@@ -74,7 +74,7 @@ func (b *Cluster) record(ctx context.Context, r api.ApplyRequest, p *plan, done 
 // entryOf returns the content of the entry of a change.
 func entryOf(r api.ApplyRequest, done written) history.Entry {
 	e := history.Entry{Cause: cmp.Or(r.Do, "apply"), Message: r.Message, Overrides: done.overrides}
-	for _, x := range slices.Concat(done.first, done.last) {
+	for _, x := range done.edits() {
 		o := x.object()
 		if o.Kind != "Namespace" {
 			e.Policies = append(e.Policies, api.PolicyText{PolicyName: o.name(), Before: x.before.version(), After: x.after.version()})

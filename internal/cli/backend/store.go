@@ -3,11 +3,9 @@ package backend
 import (
 	"context"
 	"errors"
-	"fmt"
 	"maps"
 	"net/http"
 	"net/url"
-	"slices"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
@@ -148,40 +146,6 @@ func (b *Cluster) check(ctx context.Context, edits []edit) ([]edit, error) {
 		}
 	}
 	return changes, checkManaged(changes)
-}
-
-// commit performs edits in order and returns them with the stored objects. If one fails, it reverts the others.
-func (b *Cluster) commit(ctx context.Context, edits []edit) ([]edit, error) {
-	var done []edit
-	var h handover
-	for _, e := range edits {
-		h.before(ctx, b, e)
-		result, err := b.write(ctx, e, false)
-		if err == nil {
-			done = append(done, result)
-			continue
-		}
-		if revertErr := b.revert(context.WithoutCancel(ctx), done); revertErr != nil {
-			return nil, api.Errorf(api.Internal, "%v; the earlier part of the change is still applied: %v", err, revertErr)
-		}
-		return nil, withSuffix(err, "; nothing was changed")
-	}
-	return done, nil
-}
-
-// revert undoes committed edits, except where another client has changed the object since.
-func (b *Cluster) revert(ctx context.Context, done []edit) error {
-	var errs []error
-	for _, e := range slices.Backward(done) {
-		back, err := b.inverse(ctx, e)
-		if err == nil {
-			_, err = b.write(ctx, back, false)
-		}
-		if err != nil {
-			errs = append(errs, fmt.Errorf("restore %s: %w", e.object(), err))
-		}
-	}
-	return errors.Join(errs...)
 }
 
 // inverse returns the edit that reverts a committed one. For a Namespace, it reverts only the modes that no other

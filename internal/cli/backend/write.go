@@ -12,19 +12,18 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// settleTime limits the wait until the daemon has seen a change.
-const settleTime = 10 * time.Second
-
 // written records the steps of a change, in the order in which they were performed.
 type written struct {
-	first    []edit          // the edits that were committed first
+	first    []step          // the edits that were committed first
 	cleared  api.ApplyResult // the removal of modes set by command, which would override the new labels
-	last     []edit          // the edits that had to wait for that removal, if any
+	last     []step          // the edits that had to wait for that removal, if any
 	warnings []string
 
 	overrides map[string]string // the modes that cleared removed, by service
 	entry     recorded
 }
+
+func (w written) edits() []edit { return netEdits(slices.Concat(w.first, w.last)) }
 
 // writeChange performs the edits of a plan and then removes its overrides, the modes that were set by command. On an error
 // it reverts what it has done.
@@ -42,7 +41,7 @@ func (b *Cluster) writeChange(ctx context.Context, r api.ApplyRequest, p *plan, 
 	firstEdits := edits
 	removal := api.ApplyRequest{Mode: api.ModeDefault, Services: p.overrides, Message: r.Message, ConfirmWithin: r.ConfirmWithin}
 
-	firstPolicy := slices.IndexFunc(edits, func(e edit) bool { return e.object().Kind != "Namespace" })
+	firstPolicy := slices.IndexFunc(edits, edit.isOfPolicy)
 	mayEnforce := r.Mode == policy.Enforce.String() || r.Mode == api.ModeDefault
 	policiesLast := firstPolicy >= 0 && len(p.overrides) > 0 && !mayEnforce
 	if policiesLast {
@@ -55,18 +54,21 @@ func (b *Cluster) writeChange(ctx context.Context, r api.ApplyRequest, p *plan, 
 	if done.overrides, err = b.modesByCommand(ctx, p.overrides); err != nil {
 		return done, err
 	}
-	if done.first, err = b.commit(ctx, firstEdits); err != nil {
+	if done.first, err = b.commit(ctx, firstEdits, p.order); err != nil {
 		return done, err
 	}
 	settleOrWarn(firstPlan)
 	if len(p.overrides) > 0 {
+		if done.warnings == nil && firstPolicy >= 0 {
+			b.warnOfOrder(b.awaitNodes(ctx, nil)) // the removal travels by gossip, and could overtake the objects
+		}
 		done.cleared, err = b.daemon.Apply(ctx, removal)
 	}
 	if r.ConfirmWithin == "" {
 		done.cleared.Pending = nil // this request asked for no confirmation, so a pending change is another client's
 	}
 	if err == nil && policiesLast {
-		done.last, err = b.commit(ctx, edits[firstPolicy:])
+		done.last, err = b.commit(ctx, edits[firstPolicy:], p.order)
 		if err == nil {
 			settleOrWarn(p)
 		}
@@ -119,38 +121,4 @@ func (b *Cluster) undoGeneration(ctx context.Context, n uint64) error {
 		return fmt.Errorf("the modes set by command stay removed (generation %d): %w", n, err)
 	}
 	return nil
-}
-
-// settle waits until the daemon has the change, so that the next command sees it.
-func (b *Cluster) settle(ctx context.Context, p *plan) error {
-	ctx, cancel := context.WithTimeout(ctx, settleTime)
-	defer cancel()
-	for delay := 25 * time.Millisecond; ; delay *= 2 {
-		seen, err := b.hasSeen(ctx, p)
-		if api.HasCode(err, api.NotReady) {
-			return err
-		}
-		// Other errors count as seen, because the preview of a deletion fails once the daemon has dropped the policy.
-		if seen && ctx.Err() == nil {
-			return nil
-		}
-		select {
-		case <-time.After(delay):
-		case <-ctx.Done():
-			return fmt.Errorf("the daemon has not received it within %v; see: kubectl bulkhead status", settleTime)
-		}
-	}
-}
-
-// hasSeen reports whether the objects of a plan would make no difference to the daemon.
-func (b *Cluster) hasSeen(ctx context.Context, p *plan) (bool, error) {
-	// Removing the overrides changes modes even after the daemon has received the objects. The preview of the whole plan
-	// is therefore compared with a preview of that removal alone.
-	var removalOnly api.Preview
-	whole, err := b.previewPlan(ctx, p)
-	if err == nil && len(p.overrides) > 0 {
-		removalOnly, err = b.previewPlan(ctx, &plan{overrides: p.overrides})
-	}
-	samePolicies := len(whole.Created)+len(whole.Changed)+len(whole.Removed) == 0
-	return samePolicies && slices.Equal(whole.Modes, removalOnly.Modes), err
 }

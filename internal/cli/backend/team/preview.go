@@ -10,6 +10,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/model/apirow"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/change"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/impact"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/sequence"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/count"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -46,6 +47,7 @@ func (g *Graphs) Preview(ctx context.Context, r api.ApplyRequest) (api.Preview, 
 	if out.Effect = impact.Permissions(&p, n.view); out.Effect != nil {
 		out.Effect.Overridable = len(out.Effect.Changes) > 0
 	}
+	out.Order = sequence.Of(&p, n.view)
 	out.Risks = append(out.Risks, n.disagreements()...)
 	if len(n.own()) == 0 && impact.CanDeny(&p) { // without graphs, the mode is unknown
 		out.Enforced = true

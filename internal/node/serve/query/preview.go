@@ -7,6 +7,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/change"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/impact"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/sequence"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/desired"
 	"github.com/bulkhead-firewall/bulkhead/policy/lint"
@@ -22,6 +23,9 @@ func (q *Service) Preview(ctx context.Context, r api.ApplyRequest) (api.Preview,
 	out := q.previewPlan(ctx, p)
 	out.Reversal = p.Reversal
 	out.Effect = impact.Permissions(&p.Plan, q.Index.View())
+	if r.Kubernetes {
+		out.Order = sequence.Of(&p.Plan, q.Index.View())
+	}
 	out.Findings = q.lint(p)
 	for _, f := range out.Findings {
 		out.Warnings = append(out.Warnings, f.Warning)

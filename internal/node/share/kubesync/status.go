@@ -1,6 +1,8 @@
 package kubesync
 
 import (
+	"crypto/sha256"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -30,6 +32,7 @@ func (k *API) Status() *api.Kubernetes {
 		Heard:   s.Heard,
 		Missing: s.Missing,
 		Objects: map[string]int{},
+		Digest:  digest(k.desired.Snapshot()),
 	}
 	for p, h := range k.desired.Snapshot().Policies.ByRef {
 		if h.From == store.SourceKubernetes {
@@ -39,6 +42,7 @@ func (k *API) Status() *api.Kubernetes {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	out.Objects[string(live.Pods)] = k.index.Count(identity.SourceKube)
+	out.Applying = k.applying || k.cancelSettle != nil
 	out.Lag = k.lag.Seconds()
 	for _, o := range k.objects {
 		out.Objects[string(o.Kind)]++
@@ -49,6 +53,20 @@ func (k *API) Status() *api.Kubernetes {
 		}
 	}
 	return out
+}
+
+// digest returns a hash of the policies and modes that a state has from the API server.
+func digest(s *desired.Snapshot) string {
+	h := sha256.New()
+	for _, ref := range s.Policies.Refs() {
+		if p := s.Policies.ByRef[ref]; p.From == store.SourceKubernetes {
+			fmt.Fprintln(h, len(p.Text), p.Text)
+		}
+	}
+	for _, namespace := range s.Modes.LabeledNamespaces() {
+		fmt.Fprintln(h, namespace, s.Modes.Labels[namespace]) // maps are printed in the order of their keys
+	}
+	return fmt.Sprintf("%x", h.Sum(nil)[:12])
 }
 
 // writtenResources are the resources that the daemon writes. It watches those of live.Kinds.
