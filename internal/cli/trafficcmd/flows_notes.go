@@ -80,7 +80,7 @@ func (a *app) printNotes(n *flowNotes) {
 	a.printLatest("gap", gaps)
 
 	if a.Output == "table" || a.Output == "wide" {
-		a.printLatest("change", n.changeLines())
+		a.printLatest("change", a.changeLines(n))
 		if n.estimated {
 			fmt.Fprintln(a.Err, "~        estimated from counters that are read every", counterInterval)
 		}
@@ -88,7 +88,7 @@ func (a *app) printNotes(n *flowNotes) {
 }
 
 // changeLines describes the changes that the rows name, once for all nodes that give them the same number.
-func (n *flowNotes) changeLines() (lines []string) {
+func (a *app) changeLines(n *flowNotes) (lines []string) {
 	type change struct{ name, text string }
 	var order []change
 	nodes, times := map[change][]string{}, map[change]time.Time{}
@@ -96,7 +96,7 @@ func (n *flowNotes) changeLines() (lines []string) {
 		if !n.named[changeKey{c.Node, c.Time.UnixMilli()}] {
 			continue
 		}
-		key := change{changeName(c.Number, c.Time), history.DescribeChange(c)}
+		key := change{changeName(c.Number, c.Time), history.DescribeChange(a.withShownNames(c))}
 		if nodes[key] == nil {
 			order, times[key] = append(order, key), c.Time
 		}
@@ -106,6 +106,20 @@ func (n *flowNotes) changeLines() (lines []string) {
 		lines = append(lines, fmt.Sprintf("%s on %s, %s: %s", key.name, count.List(nodes[key], 3), history.FormatTime(times[key]), key.text))
 	}
 	return lines
+}
+
+// withShownNames returns a change whose services and workloads have the names that the platform uses.
+func (a *app) withShownNames(c api.RecordedChange) api.RecordedChange {
+	c.Edits = slices.Clone(c.Edits)
+	for i := range c.Edits {
+		switch e := &c.Edits[i]; {
+		case e.Kind == api.EditMode && e.Name != "":
+			e.Namespace, e.Name = "", a.ShowService(e.Namespace+"/"+e.Name)
+		case e.Kind == api.EditQuarantine:
+			e.Namespace, e.Name = "", a.ShowEnd(e.Namespace+"/"+e.Name)
+		}
+	}
+	return c
 }
 
 func (a *app) printLatest(label string, lines []string) {
