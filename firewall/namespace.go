@@ -291,6 +291,7 @@ func (ns *Namespace) deleteActiveTables() error {
 	for _, t := range ns.have.Tables {
 		changes = append(changes, Change{Op: DeleteTable, Table: t})
 	}
+	ns.applied = nil
 	// The guards are deleted first, so that they do not drop packets that the namespace no longer filters.
 	if err := ns.commit(changes); err != nil {
 		return err

@@ -185,6 +185,23 @@ func watchdogSets() []*nft.Set {
 	}
 }
 
+// BypassQueue returns the changes that trip the watchdog of a table for a moment, and those that reset it. Both are empty
+// if t is nil or has no watchdog.
+func BypassQueue(t *nft.Table) (trip, reset []nft.Change) {
+	if t == nil || t.Set(PendingSet) == nil || t.Set(timerSet) == nil {
+		return nil, nil
+	}
+	pending := nft.Change{Op: nft.AddElements, Table: t, Name: PendingSet, Set: t.Set(PendingSet), Timeout: watchdogTime}
+	for _, p := range []identity.Protocol{identity.TCP, identity.UDP} {
+		var key KeyBuilder
+		key.Proto(uint8(p))
+		key.Proto(uint8(p))
+		pending.Elements = append(pending.Elements, nft.Element{Key: string(key.Buf)})
+	}
+	flush := func(set string) nft.Change { return nft.Change{Op: nft.FlushSet, Table: t, Name: set, Set: t.Set(set)} }
+	return []nft.Change{pending, flush(timerSet)}, []nft.Change{flush(PendingSet)}
+}
+
 // queueChain returns the chain that queues DNS responses, or only logs them. A response that it does not queue continues
 // with the other rules.
 func queueChain(spec Spec) *nft.Chain {

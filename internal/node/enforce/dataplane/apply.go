@@ -46,7 +46,7 @@ func (w *workload) update(ctx context.Context, g *nsHandle, spec firewall.Spec, 
 		rules = firewall.Compile(spec)
 	}
 	w.lookups.Follow(spec)
-	if active.Valid || w.wasRunning() {
+	if active.Valid || w.wasRunning() && !w.adopted {
 		defer g.recent.begin(active.Spec, spec)()
 	}
 	begin := time.Now()

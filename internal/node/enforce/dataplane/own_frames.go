@@ -66,12 +66,12 @@ func (c *recentChanges) expire() {
 }
 
 // sidesAt returns the policies between which the rules were changing at a time.
-func (c *recentChanges) sidesAt(t time.Time) (out []policy.Sides) {
+func (c *recentChanges) sidesAt(t time.Time) (out [][2]policy.Sides) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, x := range c.list {
 		if !t.Before(x.began) && (x.ended.IsZero() || t.Sub(x.ended) < frameTransit) {
-			out = append(out, x.enforced[:]...)
+			out = append(out, x.enforced)
 		}
 	}
 	return out
@@ -84,13 +84,15 @@ func (w *workload) causedByChange(r *flow.Record) bool {
 	}
 	request := ruleset.Access{Peer: r.Server, Proto: r.Protocol, Port: r.Port}
 	served := ruleset.Access{Peer: r.Server, Proto: r.Protocol, Port: r.ClientPort}
-	for _, sides := range w.handle.recent.sidesAt(r.Time) {
+	verdicts := func(sides policy.Sides) [2]bool {
 		byName, _ := w.names.Known().Openings(r.Server, sides.Egress.Names)
-		switch {
-		case r.Protocol.IsICMP(), // an error or a reply, whose request the record does not show
-			ruleset.NewSidePermissions(sides.Egress).Allows(request),
-			ruleset.NewSidePermissions(sides.Ingress).Allows(served),
-			slices.ContainsFunc(byName, func(e policy.Entry) bool { return e.Covers(r.Protocol, r.Port) }):
+		p := ruleset.NewPermissions(firewall.Spec{Mode: policy.Enforce, Sides: sides}, func(netip.Addr) []policy.Entry { return byName })
+		return [2]bool{p.Allows(policy.Egress, request), p.Allows(policy.Ingress, served)}
+	}
+	for _, change := range w.handle.recent.sidesAt(r.Time) {
+		before, after := change[0], change[1]
+		// The record of an ICMP error or reply does not show its request.
+		if verdicts(before) != verdicts(after) || r.Protocol.IsICMP() && !before.Equal(after) {
 			return true
 		}
 	}
