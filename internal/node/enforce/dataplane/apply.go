@@ -47,7 +47,7 @@ func (w *workload) update(ctx context.Context, g *nsHandle, spec firewall.Spec, 
 	}
 	w.lookups.Follow(spec)
 	if active.Valid || w.wasRunning() && !w.adopted {
-		defer g.recent.begin(active.Spec, spec)()
+		defer w.recent.begin(active.Spec, spec)()
 	}
 	begin := time.Now()
 	changes := 0

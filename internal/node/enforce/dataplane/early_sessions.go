@@ -39,7 +39,7 @@ func (w *workload) findEarlySessions() {
 	if !w.wasRunning() || (tamperOwner{w}).InheritsRules() {
 		return
 	}
-	e := &w.handle.sessions
+	e := &w.sessions
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.until = time.Now().Add(UDPReplyWindow)
@@ -97,7 +97,7 @@ func (e *earlySessions) isResponse(r *flow.Record, isClientPort func(netip.AddrP
 // in the background, and reports the request instead.
 func (w *workload) reverseEarlySession(r flow.Record) bool {
 	isDatagram := r.Protocol == identity.UDP && r.ClientPort != 0 && r.Server.IsGlobalUnicast()
-	if !isDatagram || !w.handle.sessions.isResponse(&r, w.dp.isClientPort) {
+	if !isDatagram || !w.sessions.isResponse(&r, w.dp.isClientPort) {
 		return false
 	}
 	w.dp.Go(func() {

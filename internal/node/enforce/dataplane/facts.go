@@ -86,7 +86,7 @@ func (w *workload) gatherFacts(g *nsHandle) (*facts, error) {
 	f.mode = f.state.ModeOf(resolve.PodPeer(f.me))
 	f.groups = w.dp.placeGroups(f, f.me)
 	sides := w.sides(g, f.policies, f.groups.Set, f.view, f.me)
-	sides = g.held.Sides(f.state.At(f.view), f.me, sides, time.Now(), func(peer *identity.Workload) bool {
+	sides = w.held.Sides(f.state.At(f.view), f.me, sides, time.Now(), func(peer *identity.Workload) bool {
 		return w.dp.enforces(peer, f.state.SetOf(peer.ID))
 	})
 	f.sides = desired.WithDenyActions(w.dp.cfg.OnDeny, sides)

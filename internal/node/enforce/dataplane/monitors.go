@@ -193,7 +193,7 @@ func (w tamperOwner) Attachment() tamper.Attachment {
 }
 
 func (w tamperOwner) InheritsRules() bool {
-	return w.adopted && !w.dp.left.released && !w.handle.interrupted
+	return w.adopted && !w.dp.left.released && !w.interrupted
 }
 
 func (w tamperOwner) EngineWasStarting(t time.Time) bool {

@@ -12,7 +12,6 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/internal/firewall/ruleset"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/dataplane/backends"
-	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/dataplane/handover"
 )
 
 // nsHandle has the resources of a namespace. Only the goroutine of the workload uses it.
@@ -20,8 +19,6 @@ type nsHandle struct {
 	ns      *firewall.Namespace // nil until it is open
 	inode   uint64              // of the namespace
 	watched bool                // the holder has its socket and the watch has been started
-
-	interrupted bool // the previous daemon was killed while it created or deleted the tables
 
 	inspected time.Time // when the interfaces were last read
 	links     []int     // their indexes at that time
@@ -38,11 +35,6 @@ type nsHandle struct {
 
 	backends *backends.Client
 	dropped  []ruleset.Access // the denied clients that are in effect
-
-	// These are safe for concurrent use.
-	held     handover.Holder
-	recent   recentChanges
-	sessions earlySessions
 }
 
 // open opens the namespace, starting with the flow log so that the first message of the rules has a reader. want is the

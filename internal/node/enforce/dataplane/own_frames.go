@@ -89,7 +89,7 @@ func (w *workload) causedByChange(r *flow.Record) bool {
 		p := ruleset.NewPermissions(firewall.Spec{Mode: policy.Enforce, Sides: sides}, func(netip.Addr) []policy.Entry { return byName })
 		return [2]bool{p.Allows(policy.Egress, request), p.Allows(policy.Ingress, served)}
 	}
-	for _, change := range w.handle.recent.sidesAt(r.Time) {
+	for _, change := range w.recent.sidesAt(r.Time) {
 		before, after := change[0], change[1]
 		// The record of an ICMP error or reply does not show its request.
 		if verdicts(before) != verdicts(after) || r.Protocol.IsICMP() && !before.Equal(after) {

@@ -119,7 +119,7 @@ func (dp *Manager) Restore() error {
 		}
 		w := dp.prepare(dp.recheck(r))
 		w.adopted = true
-		if w.handle.interrupted = dp.records.copies.Incomplete(w.cookie); w.handle.interrupted {
+		if w.interrupted = dp.records.copies.Incomplete(w.cookie); w.interrupted {
 			dp.records.markIncomplete(w.id, w.cookie)
 		}
 		w.names.Restore(learned[w.id], left[w.id])

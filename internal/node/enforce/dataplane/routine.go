@@ -49,7 +49,7 @@ func (w *workload) routine(ctx context.Context) {
 			w.round(g, due)
 		}
 		w.inode.Store(g.inode)
-		w.needsPolling.Store(g.ns == nil || w.flowLog.Reader() == nil || g.relocate || w.tamper.Waiting() || g.held.Holding())
+		w.needsPolling.Store(g.ns == nil || w.flowLog.Reader() == nil || g.relocate || w.tamper.Waiting() || w.held.Holding())
 	}
 }
 
@@ -59,13 +59,13 @@ func (w *workload) round(g *nsHandle, due monitor.Due) {
 	if g.relocate {
 		w.locate(g)
 	}
-	if g.held.Holding() {
+	if w.held.Holding() {
 		w.schedule("held denials")
 	}
 	if due&monitor.Counters != 0 {
 		w.renewLease(g)
-		g.recent.expire()
-		g.sessions.expire()
+		w.recent.expire()
+		w.sessions.expire()
 	}
 	if due&monitor.Sweep != 0 {
 		w.verifySides(g, time.Now())

@@ -16,7 +16,7 @@ func (dp *Manager) Sync(ctx context.Context, cause string) int {
 	synced := wait(ctx)
 
 	// The local peers have now taken over the denials that moved to them.
-	holding := slices.DeleteFunc(slices.Clone(outdated), func(w *workload) bool { return !w.handle.held.Holding() })
+	holding := slices.DeleteFunc(slices.Clone(outdated), func(w *workload) bool { return !w.held.Holding() })
 	startSync(cause, holding)(ctx)
 	return len(all) - len(outdated) + synced
 }

@@ -52,7 +52,7 @@ func (c comparison) markIfUpToDate(w *workload) bool {
 	w.mu.Lock()
 	in := w.inputs
 	w.mu.Unlock()
-	if in == nil || w.handle.held.Holding() || !c.sameState(w, in) || !c.samePeers(w, in) {
+	if in == nil || w.held.Holding() || !c.sameState(w, in) || !c.samePeers(w, in) {
 		return false
 	}
 	w.mu.Lock()
@@ -62,7 +62,7 @@ func (c comparison) markIfUpToDate(w *workload) bool {
 	}
 	w.state.policies = c.state.Policies.Set
 	in.set.Store(c.state.Policies.Set)
-	w.handle.held.Skip(c.state)
+	w.held.Skip(c.state)
 	return true
 }
 

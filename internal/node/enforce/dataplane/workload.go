@@ -20,6 +20,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/firewall/ruleset"
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/netns"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/dataplane/backends"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/dataplane/handover"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/dataplane/logguard"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/dataplane/lookups"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/dataplane/monitor"
@@ -45,7 +46,8 @@ type workload struct {
 	id     string
 	cookie uint64
 
-	adopted bool // a previous daemon managed the workload
+	adopted     bool // a previous daemon managed the workload
+	interrupted bool // that daemon was killed while it created or deleted the tables
 
 	reconciles chan struct{}    // size 1: a reconcile is due
 	wakes      chan struct{}    // size 1: a monitor has work
@@ -78,6 +80,9 @@ type workload struct {
 	overflow     atomic.Uint64                    // packets that found a set of peers full
 	formed       formedSources
 	deniedPeers  deniedPeers
+	held         handover.Holder
+	recent       recentChanges
+	sessions     earlySessions
 	needsPolling atomic.Bool   // the goroutine has something to check every second
 	inode        atomic.Uint64 // of the namespace; 0 until it is open
 	rewirings    atomic.Int32  // network changes about which the engine is being queried
