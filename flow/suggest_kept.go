@@ -213,7 +213,7 @@ func (q *question) decides(p *policy.Peer) bool {
 	case !aboutOutside:
 		return p.NamespaceSelector != nil && selectsAll(p.NamespaceSelector) && selectsAll(p.PodSelector)
 	case p.IPBlock != nil:
-		return q.answer == "nobody" || strings.HasSuffix(p.IPBlock.CIDR, "/0")
+		return q.answer == "nobody" || proposal.Networks(q.answer) != nil || strings.HasSuffix(p.IPBlock.CIDR, "/0")
 	}
 	return p.Network == policy.NetworkWorld
 }

@@ -1,6 +1,7 @@
 package flow
 
 import (
+	"cmp"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -19,6 +20,27 @@ func (s *suggester) askPublished(svc identity.Service) (out []question) {
 		out = append(out, s.publishedPort(svc, edges))
 	}
 	return append(out, s.askUnvisited(svc, out)...)
+}
+
+// offerNetworks lets CIDRs answer a question about published ports. Such a choice exists only once it is given. Clients
+// that nodes forward have lost their addresses, so it is not offered for them.
+func (s *suggester) offerNetworks(svc identity.Service, q *question, on []ports) {
+	q.networks = !s.forwarded[servicePort{svc, q.port}]
+	id := proposal.ID(q.kind, svc, q.portID())
+	c := choice{name: cmp.Or(s.Answers[id], s.recorded[id]), effect: "only the outside clients in these networks", replaces: true}
+	for _, block := range proposal.Networks(c.name) {
+		peer := blocks([]netip.Prefix{block})[0]
+		peer.External = s.Format == Native && !block.IsSingleIP()
+		c.needs = append(c.needs, need{
+			peer:     End{Kind: identity.Network, Name: block.String()},
+			explicit: &peer,
+			ports:    on,
+			reason:   wider(proposal.Published, "The port is open to this network."),
+		})
+	}
+	if q.networks && len(c.needs) > 0 {
+		q.choices = append(q.choices, c)
+	}
 }
 
 // isPublished reports whether the client of an edge may be outside the cluster.
@@ -55,6 +77,7 @@ func (s *suggester) publishedPort(svc identity.Service, edges []*Edge) question 
 	default:
 		q.choices = []choice{{name: "addresses", effect: "only these addresses"}, outside, nobody}
 	}
+	s.offerNetworks(svc, &q, []ports{p})
 	if clients.arePublic() {
 		q.assumed = outside.name
 	}

@@ -29,6 +29,7 @@ type question struct {
 	dir      policy.Direction
 	edges    []*Edge
 	choices  []choice
+	networks bool   // see api.Question
 	required bool   // see api.Question
 	assumed  string // see api.Question
 
@@ -159,6 +160,7 @@ func (q *question) row(svc identity.Service) api.Question {
 		Direction: q.dir.String(),
 		Text:      q.text,
 		Evidence:  connections(q.edges),
+		Networks:  q.networks,
 		Required:  q.required,
 		Answer:    q.answer,
 		Assumed:   q.assumed,

@@ -206,6 +206,8 @@ func connections(edges []*Edge) (out []api.Connection) {
 // peerName describes the peers that a need allows.
 func (n *need) peerName() string {
 	switch {
+	case n.explicit != nil && n.explicit.IPBlock != nil:
+		return n.explicit.IPBlock.CIDR
 	case n.explicit != nil && n.explicit.NamespaceSelector != nil:
 		return "pods with " + metav1.FormatLabelSelector(n.explicit.PodSelector) + " in every namespace"
 	case n.explicit != nil:
@@ -233,7 +235,7 @@ func (n *need) displayPeer(words directory.Words) string {
 	switch {
 	case !words.Containers():
 		return ""
-	case n.explicit != nil:
+	case n.explicit != nil && n.explicit.IPBlock == nil:
 		selector = n.explicit.PodSelector
 	case len(n.selector) > 0:
 	case n.peer == everyPod:

@@ -48,6 +48,7 @@ func (s *suggester) askUnvisited(svc identity.Service, visited []question) (out 
 			{name: "addresses", effect: "only the addresses that are seen; so far none"},
 			{name: "nobody", effect: "no outside client", replaces: true},
 		}
+		s.offerNetworks(svc, &q, all[:n])
 		out = append(out, q)
 		all = all[n:]
 	}

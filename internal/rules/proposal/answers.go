@@ -38,12 +38,22 @@ func ID(kind string, service identity.Service, port string) string {
 	return strings.TrimSuffix(kind+":"+service.String()+":"+port, ":")
 }
 
-// ServiceOf returns the service, as namespace/name, that a question ID is about.
-func ServiceOf(id string) string {
-	_, rest, _ := strings.Cut(id, ":")
-	service, _, _ := strings.Cut(rest, ":")
-	return service
+// Subject is the meaning of a question's ID.
+type Subject struct {
+	Kind    string
+	Service string // namespace/name; for a shared policy, its name
+	Detail  string // the port, such as "TCP/443", or the kind of that policy; empty for a whole service
 }
+
+// ParseID is the inverse of [ID]. Missing parts are empty.
+func ParseID(id string) (s Subject) {
+	s.Kind, id, _ = strings.Cut(id, ":")
+	s.Service, s.Detail, _ = strings.Cut(id, ":")
+	return s
+}
+
+// ServiceOf returns the service, as namespace/name, that a question ID is about.
+func ServiceOf(id string) string { return ParseID(id).Service }
 
 // ShownID returns the ID of a question, or a value of --accept or --answer, with the name that show returns for its service.
 func ShownID(value string, show func(string) string) string {
@@ -120,6 +130,9 @@ func (a Answers) Check(questions []api.Question, show func(string) string) (unas
 			continue
 		}
 		if names := ChoiceNames(questions[i]); !slices.Contains(names, a[id]) {
+			if questions[i].Networks {
+				names = append(names, "or CIDRs without host bits, as in "+NetworksExample)
+			}
 			return nil, fmt.Errorf("answer %s=%s: want one of %s", ShownID(id, show), a[id], strings.Join(names, ", "))
 		}
 	}
