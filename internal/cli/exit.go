@@ -18,7 +18,7 @@ const (
 	ExitError   = 1
 	exitUsage   = 2
 	ExitRefused = 3 // the daemon or the user declined, or the verdict is deny
-	ExitNotYet  = 4 // protect has steps left
+	ExitNotYet  = 4 // protect has steps left, or a recorded decision does not apply yet
 
 	ExitInterrupted = 130 // as a shell reports SIGINT
 )

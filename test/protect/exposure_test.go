@@ -60,6 +60,8 @@ func TestExposureFromFiles(t *testing.T) {
 	s.run(0, exposure+" -f policies.yaml -f workloads.json --flows graph.json", live[strings.Index(live, "with the policies of both ends"):])
 	s.run(1, exposure+" -f policies.yaml -f workloads.json", "excess")
 
+	// The observed calls may still be going on, so only a rule that was never used can be idle for a second.
+	s.run(0, "bulkhead allow shop/api shop/db 81")
 	s.await("bulkhead policy lint --used --idle 1s", "shop/db", "never used")
-	s.run(4, "bulkhead protect shop/db --prune --idle 1s", "pods with app=api → shop/db TCP/80 (Policy shop/db): unused since")
+	s.run(4, "bulkhead protect shop/db --prune --idle 1s", "pods with app=api → shop/db TCP/81 (Policy shop/db): unused since")
 }

@@ -248,7 +248,7 @@ func TestCloseProject(t *testing.T) {
 	const protect = "bulkhead protect -n my_blog --accept traffic --yes"
 	s.run(4, protect, "apply 2 generated policies")
 	out := s.run(4, protect, "2 of 3", "future services of my_blog are open")
-	out = s.run(0, s.printed(out, "to close it:")+" --yes", "default-deny-my.blog", "bulkhead mode my_blog/NAME learn", "3 of 3")
+	out = s.run(0, s.printed(out, "to close it:")+" --yes", "default-deny-my.blog", "my_blog/NAME --trial 1h", "3 of 3")
 	s.expect("front store 80 allow", "web silent 80 deny", "silent web 80 deny", "web db 80 allow")
 	if again := s.run(0, protect+" --close", "shop/my_blog-silent has no policy of its own"); strings.Contains(again, "step ") {
 		t.Error("the project was closed twice")

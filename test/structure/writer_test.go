@@ -11,7 +11,7 @@ import (
 // TestOneWriter verifies that the commands and the planner of protect edit no rules. They state intents to package permit,
 // which checks each edit by its effect.
 func TestOneWriter(t *testing.T) {
-	edit := regexp.MustCompile(`policytext\.(SetRules|Without|Minus|Only|Join|Rewrite|Update|Replace|Carry)\(|\.Spec\.(Ingress|Egress)(\[[^]]*\]\S*)? = |policy\.Rule\{`)
+	edit := regexp.MustCompile(`policytext\.(SetRules|SetMode|Without|Minus|Only|Join|Rewrite|Update|Replace|Carry)\(|\.Spec\.(Ingress|Egress)(\[[^]]*\]\S*)? = |policy\.Rule\{`)
 	files, err := exec.Command("git", "ls-files", "internal/model/rollout/*.go", "internal/cli/*.go").Output()
 	if err != nil || len(files) == 0 {
 		t.Fatalf("git ls-files: %q, %v", files, err)

@@ -63,6 +63,10 @@ func (b backend) Generate(ctx context.Context, namespace, service, format string
 	return b.Service.Generate(ctx, api.GenerateRequest{Namespace: namespace, Service: service, Format: format})
 }
 
+func (b backend) History(ctx context.Context, limit int) ([]api.Generation, error) {
+	return b.Desired.History(ctx, limit)
+}
+
 func (b backend) Apply(ctx context.Context, r api.ApplyRequest) (api.ApplyResult, error) {
 	if b.scene.beforeApply != nil {
 		b.scene.beforeApply()

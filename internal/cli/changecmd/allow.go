@@ -34,7 +34,8 @@ The command prints the exact change in permissions, and returns when it is activ
 "bulkhead review", and "bulkhead undo" reverts both. It asks for confirmation only for an alert without subjects, which
 may have gained connections since you read it.
 
-Exits with 3 if a rule that the command may not edit is in the way.`
+Exits with 3 if a rule that the command may not edit is in the way, and with 4 if the decision is recorded but does
+not decide the call yet.`
 
 // Allow returns the command "allow".
 func Allow(env *cli.Env) *cobra.Command {
@@ -51,6 +52,7 @@ policy, or in a separate policy if its own also selects other services or belong
   bulkhead allow world mail/postfix 465 --out policies`,
 	})
 	cmd.Flags().DurationVar(&d.duration, "for", 0, "allow it only for this long")
+	cmd.Flags().BoolVar(&d.intent.Future, "future", false, "accept the name of a service that is not deployed yet")
 	return cmd
 }
 

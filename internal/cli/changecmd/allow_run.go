@@ -45,6 +45,9 @@ func (a *app) decide(cmd *cobra.Command, d *decision) error {
 	if api.HasCode(err, api.NotFound) && len(d.intent.Subjects) > 0 { // a service can have a name like an ID
 		return fmt.Errorf("%w\nto name a call instead, give CLIENT SERVER PORT", err)
 	}
+	if api.HasCode(err, api.BadRequest) && d.intent.Future {
+		return fmt.Errorf("%w; a daemon up to v0.7.0 knows a future service only once it has a mode or a trial; then omit --future", err)
+	}
 	if err != nil {
 		return err
 	}
@@ -74,7 +77,7 @@ func (a *app) decide(cmd *cobra.Command, d *decision) error {
 		err = cli.Refused("%s", strings.Join(o.Obstacles, "\n"))
 	}
 	o.Commands = cli.Names(o.Commands, a.Suggest)
-	return cmp.Or(a.Print(o, func() { a.printOutcome(o, d, err == nil) }), err)
+	return cmp.Or(a.Print(o, func() { a.printOutcome(o, d, err == nil) }), err, cli.ExitIf(len(o.Pending) > 0, cli.ExitNotYet))
 }
 
 // findBreaks adds the observed calls that a patch denies. A failure is only noted, because a denial may be urgent.
@@ -250,6 +253,8 @@ func (a *app) printOutcome(o outcome, d *decision, achieved bool) {
 	case !achieved && d.intent.Deny && len(o.Edges) > 0 && o.Result != nil && len(o.Obstacles) > 0:
 		a.Stdout().Prose("the denial is recorded, so generated policies leave the call out")
 	case !achieved:
+	case len(o.Pending) > 0 && len(o.Edges) == 0 && !d.DryRun && d.out == "":
+		a.Stdout().Prose("the denial is recorded, but does not apply yet")
 	case len(o.Edits) == 0 && d.intent.Deny && len(o.Edges) > 0 && !d.DryRun && len(o.Notes) > 0:
 		a.Stdout().Prose("the denial is recorded, so generated policies leave the call out; no active policy was changed")
 	case len(o.Edits) == 0 && d.intent.Deny && len(o.Edges) > 0 && !d.DryRun:

@@ -23,6 +23,7 @@ type Change struct {
 	urgent   bool          // apply the change without a preview
 	within   time.Duration // 0 if the change needs no confirmation
 	wait     time.Duration // 0 means not to wait for other nodes
+	members  []string      // the services of the application whose mode it sets
 	removals bool          // also prompt before removing policies
 
 	EffectShown bool // the caller has printed the change in permissions
@@ -65,6 +66,7 @@ func (a *app) run(cmd *cobra.Command, c *Change) error {
 	if err != nil && (c.DryRun || !c.Yes) { // with --yes, a failed preview must not block an urgent change
 		return err
 	}
+	a.warnUnintended(c.unintended(preview))
 	if c.DryRun {
 		return a.Print(preview, func() { a.PrintPreview(preview) })
 	}
@@ -74,7 +76,7 @@ func (a *app) run(cmd *cobra.Command, c *Change) error {
 	a.PrintCaveats(a.Err, preview.Risks, preview.Incomplete)
 	if !c.Yes {
 		a.warn(preview.Warnings)
-		if err := a.confirmHarm(preview, c.removals); err != nil {
+		if err := a.confirmChange(c, preview); err != nil {
 			return err
 		}
 		c.Request.Token = preview.Token

@@ -57,7 +57,7 @@ without the Kubernetes API, and exits with 3 if a node did not apply it. --lift 
 	cmd.Flags().BoolVar(&f.lift, "lift", false, "turn the emergency switch off and restore the modes from before")
 	cmd.Flags().DurationVar(&f.within, "confirm-within", 0, "roll back after this time (1s to 24h) unless confirmed")
 	cmd.Flags().BoolVar(&f.dryRun, "dry-run", false, "preview the change without applying it")
-	cmd.Flags().BoolVar(&f.yes, "yes", false, "do not prompt before enforcing")
+	cmd.Flags().BoolVar(&f.yes, "yes", false, "do not prompt for confirmation")
 	return cmd
 }
 
@@ -101,7 +101,7 @@ func (a *app) setServiceMode(cmd *cobra.Command, service, mode string, f modeFla
 	if err := cli.CheckMode(cmd, mode); err != nil && mode != api.ModeDefault {
 		return err
 	}
-	services, err := a.modeTargets(cmd.Context(), service, mode)
+	services, members, err := a.modeTargets(cmd.Context(), service, mode)
 	if err != nil {
 		return err
 	}
@@ -110,33 +110,34 @@ func (a *app) setServiceMode(cmd *cobra.Command, service, mode string, f modeFla
 	emergency := service == "*" && mode == policy.Learn.String()
 	switch {
 	case f.dryRun:
-		return a.run(cmd, &Change{Request: request, DryRun: true, within: f.within})
+		return a.run(cmd, &Change{Request: request, members: members, DryRun: true, within: f.within})
 	case emergency && f.within == 0:
 		return a.emergencySwitch(cmd)
 	case emergency:
 		return a.run(cmd, &Change{Request: request, urgent: true, Yes: true, within: f.within, wait: switchWait})
 	case f.within != 0 || len(services) > 1:
-		return a.run(cmd, &Change{Request: request, Yes: f.yes || !mayEnforce(mode), within: f.within})
+		return a.run(cmd, &Change{Request: request, members: members, Yes: f.yes || !mayEnforce(mode), within: f.within})
 	}
-	return a.setMode(cmd, api.ServiceMode{Service: services[0], Mode: mode}, f.yes)
+	return a.setMode(cmd, &Change{Request: request, members: members, Yes: f.yes})
 }
 
 // modeTargets returns the stored names whose mode a command sets: that of a service, an application or a future service.
-// The mode "default" also removes one that an earlier version stored under the name as it was typed.
-func (a *app) modeTargets(ctx context.Context, name, mode string) ([]string, error) {
+// The mode "default" also removes one that an earlier version stored under the name as it was typed. members are
+// the known services that the name stands for.
+func (a *app) modeTargets(ctx context.Context, name, mode string) (targets, members []string, _ error) {
 	if name == "*" {
-		return []string{name}, nil
+		return []string{name}, nil, nil
 	}
 	m, err := a.FindOrFuture(ctx, name)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 
-	targets := []string{m.Name}
+	targets = []string{m.Name}
 	if len(m.Services) > 0 && m.By != directory.ByApplication {
 		e, err := m.One()
 		if err != nil {
-			return nil, err
+			return nil, nil, err
 		}
 		targets[0] = e.Service.String()
 	}
@@ -146,7 +147,7 @@ func (a *app) modeTargets(ctx context.Context, name, mode string) ([]string, err
 		}
 		targets = append(targets, stale)
 	}
-	return targets, nil
+	return targets, directory.Names(m.Services), nil
 }
 
 // setNamespaceMode sets or removes the mode label of the namespace of --namespace. A host has no such labels, so there
@@ -252,27 +253,40 @@ func origin(m api.ServiceMode) string {
 // mayEnforce reports whether setting a mode can block traffic. The default mode may be enforce.
 func mayEnforce(mode string) bool { return mode == policy.Enforce.String() || mode == api.ModeDefault }
 
-// setMode sets a mode that needs no later confirmation. Unless yes is set, it prompts if the mode may break connections.
-func (a *app) setMode(cmd *cobra.Command, want api.ServiceMode, yes bool) error {
-	if mayEnforce(want.Mode) && !yes {
-		p, err := a.Client().Preview(cmd.Context(), api.ApplyRequest{Mode: want.Mode, Services: []string{want.Service}})
+// optionalPreview limits the wait for a preview that a change of mode can do without.
+const optionalPreview = 5 * time.Second
+
+// setMode sets the mode of one name, for a change that needs no later confirmation.
+func (a *app) setMode(cmd *cobra.Command, c *Change) error {
+	want := api.ServiceMode{Service: c.Request.Services[0], Mode: c.Request.Mode}
+
+	// A lower mode may be urgent. Its preview waits for no other node, and its failure does not stop it.
+	guarded := mayEnforce(want.Mode) && !c.Yes
+	ctx := cmd.Context()
+	if !guarded {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, optionalPreview)
+		defer cancel()
+	}
+	p, err := a.Client().Preview(ctx, c.Request)
+	if guarded {
 		if err != nil {
 			return err
 		}
 		a.warnRows("breaks", p.Breaks)
 		a.PrintCaveats(a.Err, p.Risks, p.Incomplete)
-		effect := mayBreakUnseen
-		if len(p.Breaks) > 0 {
-			effect = "breaks " + cli.Plural(len(p.Breaks), "observed call", "observed calls")
-		}
-		if len(p.Breaks)+len(p.Incomplete) > 0 {
-			a.warn(p.Warnings)
-			if err := a.Confirm("enforce " + effect); err != nil {
-				return err
-			}
-		}
 		want.Token = p.Token
 	}
+
+	unintended := c.unintended(p)
+	a.warnUnintended(unintended)
+	if held := a.holding(unintended); len(held) > 0 && (guarded || a.Interactive && !c.Yes) {
+		a.warn(p.Warnings)
+		if err := a.Confirm(want.Mode + " " + a.question(held, 0)); err != nil {
+			return err
+		}
+	}
+
 	actual, err := a.Client().SetMode(cmd.Context(), want)
 	if err != nil {
 		return err

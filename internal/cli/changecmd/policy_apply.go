@@ -15,7 +15,7 @@ func (a *app) policyApply() *cobra.Command {
 		Long: `Apply policies atomically: if one is invalid, none is applied.
 
 The command asks for confirmation if the change would block recorded connections, leave an enforced
-service unrestricted, or remove policies.
+service unrestricted, end its enforcement, allow a call that you have denied, or remove policies.
 
 With --confirm-within, the change is applied immediately and rolled back unless you confirm it in time, at
 the prompt or with "bulkhead policy confirm". This protects you from a change that locks you out.

@@ -10,20 +10,21 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
-	"github.com/bulkhead-firewall/bulkhead/internal/text/count"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/impact"
 )
 
-// mayBreakUnseen completes the prompt for an incomplete preview.
-const mayBreakUnseen = "may break connections that the incomplete preview does not show"
-
-// confirmHarm prompts if a change cuts observed traffic, relaxes enforcement, or, if removals is set, removes active policies.
-// Without a terminal, relaxed enforcement causes only a warning, because older scripts do not expect to be refused for it.
-func (a *app) confirmHarm(p api.Preview, removals bool) error {
-	if !a.Interactive {
-		p.Opened = nil
+// holding returns those of the unintended consequences that need confirmation.
+func (a *app) holding(unintended []api.Consequence) []api.Consequence {
+	if a.Interactive {
+		return unintended
 	}
-	effects := harm(p, removals)
-	if effects == "" {
+	return impact.OfKind(unintended, outages...)
+}
+
+// confirmChange prompts if a change has consequences that it does not intend, or removes active policies unasked.
+func (a *app) confirmChange(c *Change, p api.Preview) error {
+	held := a.holding(c.unintended(p))
+	if len(held) == 0 && (!c.removals || removedPolicies(p) == 0) {
 		if fresh, text := cli.Denials(p.Denies); text != "" {
 			a.warnRows("denies", fresh)
 			a.Stderr().Prose("nothing breaks now; %s", text)
@@ -37,32 +38,10 @@ func (a *app) confirmHarm(p api.Preview, removals bool) error {
 		fmt.Fprintf(a.Err, "would set     %s\n", m)
 	}
 	a.warnRows("breaks", p.Breaks)
-	return a.Confirm(effects)
+	return a.Confirm("this " + a.question(held, removedPolicies(p)))
 }
 
-// harm describes the effects of a change that need confirmation, or returns "".
-func harm(p api.Preview, removals bool) string {
-	incomplete := p.Enforced && len(p.Incomplete) > 0
-	removed := len(p.Removed) - len(p.RemovedShadows)
-	removes := removals && removed > 0
-	if len(p.Breaks)+len(p.Opened) == 0 && !incomplete && !removes {
-		return ""
-	}
-
-	var effects []string
-	if n := len(p.Breaks); n > 0 {
-		effects = append(effects, "breaks "+cli.Plural(n, "observed call", "observed calls"))
-	}
-	if removed > 0 {
-		effects = append(effects, "removes "+cli.Plural(removed, "policy", "policies"))
-	} else if len(p.Opened) > 0 {
-		effects = append(effects, "opens "+count.List(p.Opened, 3))
-	}
-	if incomplete {
-		effects = append(effects, mayBreakUnseen)
-	}
-	return "this " + strings.Join(effects, " and ")
-}
+func removedPolicies(p api.Preview) int { return len(p.Removed) - len(p.RemovedShadows) }
 
 // promptToKeep asks whether to keep a change that awaits confirmation. Without a terminal, it prints the command that
 // confirms it. If no answer arrives, the change is rolled back.

@@ -69,6 +69,8 @@ func (a *app) runUndo(cmd *cobra.Command, c *Change, out string) error {
 	if err := a.CheckWithinNamespace(preview, fmt.Sprint("change ", preview.Reversal.Change.Number)); err != nil {
 		return err
 	}
+	unintended := c.unintended(preview)
+	a.warnUnintended(unintended)
 	if c.DryRun {
 		return a.Print(preview, func() { a.printReversal(preview) })
 	}
@@ -83,8 +85,8 @@ func (a *app) runUndo(cmd *cobra.Command, c *Change, out string) error {
 
 	// The change that was shown is the one to revert, even if another has been made since.
 	c.Request.Change = preview.Reversal.Change.Number
-	if effects := harm(preview, false); effects != "" && a.Interactive && !c.Yes {
-		if err := a.Confirm(effects); err != nil {
+	if len(unintended) > 0 && a.Interactive && !c.Yes {
+		if err := a.Confirm("this " + a.question(unintended, removedPolicies(preview))); err != nil {
 			return err
 		}
 		c.Request.Token = preview.Token

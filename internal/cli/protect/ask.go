@@ -84,7 +84,7 @@ func (r *run) askChoice(q api.Question) string {
 	names := proposal.ChoiceNames(q)
 	for {
 		answer := r.ask(quote.Text(strings.Join(names, ", ")) + ", or Enter to decide later:")
-		if answer == "" || slices.Contains(names, answer) {
+		if answer == "" || slices.Contains(names, answer) || (q.Networks && proposal.Networks(answer) != nil) {
 			return answer
 		}
 	}
@@ -95,11 +95,14 @@ func (r *run) printQuestions(list []api.Question) {
 	out := r.out()
 	for i, q := range list {
 		out.Warning("question  ", "%s", q.Text)
-		if i+1 < len(list) && slices.Equal(q.Choices, list[i+1].Choices) {
+		if i+1 < len(list) && slices.Equal(q.Choices, list[i+1].Choices) && q.Networks == list[i+1].Networks {
 			continue
 		}
 		for _, c := range q.Choices {
 			out.Item(fmt.Sprintf("%s%-10s ", indent, c.Name+":"), "%s", c.Effect)
+		}
+		if q.Networks {
+			out.Item(fmt.Sprintf("%s%-10s ", indent, "CIDRs:"), "only these networks, as in %s", proposal.NetworksExample)
 		}
 	}
 }

@@ -9,6 +9,8 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/text/terminal"
 )
 
+const cannotClose = "future services are open; cannot %v"
+
 // offerClosing adds the step that closes the namespace or project, if the user asked for it or can be asked.
 func (r *run) offerClosing(ctx context.Context) error {
 	name := r.Opts.Namespace
@@ -20,7 +22,7 @@ func (r *run) offerClosing(ctx context.Context) error {
 	case r.Facts.Team && !r.Facts.CarriesModes():
 		r.Report.Notef("future services are open; only a cluster administrator can close %s: %s", name, r.Opts.Scope.Flag("--close"))
 		return nil
-	case !r.Opts.Close && !r.canOffer(ctx, r.Run):
+	case !r.Opts.Close && r.terminal == nil && !r.canOffer(ctx, r.Run):
 		return nil
 	case !r.Opts.Close && r.terminal == nil:
 		const note = "future services of %s are open; to close it: %s"
@@ -33,6 +35,10 @@ func (r *run) offerClosing(ctx context.Context) error {
 		return nil
 	}
 	step, err := r.ClosingStep(ctx)
+	if err != nil && !r.Opts.Close {
+		r.Report.Notef(cannotClose, err)
+		return nil
+	}
 	if err != nil {
 		return err
 	}
@@ -47,14 +53,14 @@ func (r *run) offerClosing(ctx context.Context) error {
 		}
 	}
 	r.Report.Steps = append(r.Report.Steps, step)
-	return r.take(ctx, step)
+	return r.take(ctx, step, r.Opts.Close)
 }
 
 // canOffer reports whether a namespace or project can be closed, and notes why not.
 func (r *run) canOffer(ctx context.Context, application *rollout.Run) bool {
 	err := application.CheckClosing(ctx)
 	if err != nil {
-		r.Report.Notef("future services are open; cannot %v", err)
+		r.Report.Notef(cannotClose, err)
 	}
 	return err == nil
 }

@@ -2,6 +2,7 @@ package protect
 
 import (
 	"context"
+	"slices"
 	"strings"
 
 	"github.com/bulkhead-firewall/bulkhead/internal/model/rollout"
@@ -47,7 +48,7 @@ func (r *run) makeOffers(ctx context.Context) error {
 		}
 
 		for _, step := range steps {
-			err := r.take(ctx, step)
+			err := r.take(ctx, step, false)
 			if step.State != rollout.Planned || step.Patch != "" { // a declined offer leaves nothing to do
 				r.Report.Steps = append(r.Report.Steps, step)
 			}
@@ -107,10 +108,11 @@ func (r *run) takeOnly(ctx context.Context) error {
 
 	r.Report.Done = true
 	for _, step := range plan.Steps {
-		if err := r.take(ctx, step); err != nil {
+		if err := r.take(ctx, step, true); err != nil {
 			return err
 		}
 		switch {
+		case !slices.Contains(r.Report.Steps, step): // it is held back
 		case step.State == rollout.Planned && step.Patch == "" && r.terminal == nil:
 			r.Report.Next = r.offerCommand(r.Opts.Only) + " --yes"
 		case step.Action == rollout.TryLookups: // the promotion remains

@@ -97,7 +97,7 @@ func (r *run) precondition() string {
 	case r.Report.HasBlocker(func(b rollout.Blocker) bool { return b.Edge.Client != "" }):
 		return "first allow or deny the calls above"
 	case r.Report.HasBlocker(rollout.IsRestart):
-		return "first restart the services above"
+		return "first wait for a rollout of the services above, or restart them"
 	case r.Report.HasBlocker(func(b rollout.Blocker) bool { return len(b.Commands) > 0 && !b.IfGone }):
 		return "first run the commands for the waiting services"
 	case r.Report.HasBlocker(func(b rollout.Blocker) bool { return b.Risk == rollout.RiskTraffic }):

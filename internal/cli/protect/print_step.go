@@ -7,6 +7,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/impact"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/rollout"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/proposal"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
@@ -25,6 +26,9 @@ func (r *run) printStep(step *rollout.Step) {
 	}
 	for _, line := range step.Scope {
 		out.Item(indent+"scope: ", "%s", line)
+	}
+	for _, c := range impact.OfKind(step.Consequences, api.ConsequenceLiftsDenial) {
+		out.Warning(indent+"lifts: ", "your denial of %s", rollout.EdgeText(r.env.ShowEdge(*c.Call)))
 	}
 	for _, risk := range step.Risks {
 		out.Warning(indent+"risk: ", "%s", r.RiskText(risk))

@@ -40,7 +40,7 @@ func TestSharedReasons(t *testing.T) {
 
 		for text, want := range map[string]int{
 			"no start": 1, "no job": 1, "run: create ": 3, "rollout restart": restarts,
-			"first restart the services above\nnext: bulkhead protect -n shop\n": 1,
+			"first wait for a rollout of the services above, or restart them\nnext: bulkhead protect -n shop\n": 1,
 		} {
 			if got := strings.Count(out.String(), text); got != want {
 				t.Errorf("got %q %d times, want %d:\n%s", text, got, want, &out)

@@ -50,10 +50,11 @@ func (r *run) causesDowntime(ctx context.Context, service string) bool {
 	return err != nil || stopsAllPods(&d)
 }
 
-// stopsAllPods reports whether the strategy of a Deployment may stop its last pod before a new one is ready.
+// stopsAllPods reports whether a restart of a Deployment may leave none of its pods serving. The successor of a single
+// pod has neither its data nor its clients, however early it is ready.
 func stopsAllPods(d *appsv1.Deployment) bool {
 	rolling := d.Spec.Strategy.RollingUpdate
-	if rolling == nil || d.Spec.Replicas == nil {
+	if rolling == nil || d.Spec.Replicas == nil || *d.Spec.Replicas < 2 {
 		return true
 	}
 	replicas := int(*d.Spec.Replicas)
@@ -72,6 +73,10 @@ const maxRestarts = 5
 
 // printRestarts prints one command for the restarts without downtime, and one for the others.
 func (r *run) printRestarts() {
+	if len(r.Report.Restarts) > 0 {
+		r.paragraph()
+		r.out().Prose("the next rollout shows these starts, so you can wait for it; %s", rollout.RestartCost)
+	}
 	for _, downtime := range []bool{false, true} {
 		var services, commands []string
 		for _, restart := range r.Report.Restarts {
@@ -91,7 +96,6 @@ func (r *run) printRestarts() {
 		if r.abridges() {
 			n = min(n, maxRestarts)
 		}
-		r.paragraph()
 		r.out().Item("restart  ", "%s: %s", effect, rollout.List(r.env.ShowAll(services[:n])))
 		r.printCommands([]string{strings.Join(commands[:n], " && ")})
 		if n < len(services) {

@@ -15,7 +15,8 @@ import (
 
 func TestStopsAllPods(t *testing.T) {
 	for spec, want := range map[string]bool{
-		"{replicas: 1, strategy: {rollingUpdate: {maxUnavailable: 25%, maxSurge: 25%}}}":  false,
+		"{replicas: 1, strategy: {rollingUpdate: {maxUnavailable: 25%, maxSurge: 25%}}}":  true,
+		"{replicas: 2, strategy: {rollingUpdate: {maxUnavailable: 25%, maxSurge: 25%}}}":  false,
 		"{replicas: 3, strategy: {type: Recreate}}":                                       true,
 		"{replicas: 1, strategy: {rollingUpdate: {maxUnavailable: 1, maxSurge: 1}}}":      true,
 		"{replicas: 2, strategy: {rollingUpdate: {maxUnavailable: 1, maxSurge: 0}}}":      false,
@@ -66,6 +67,7 @@ func TestRestartsArePrintedTogether(t *testing.T) {
 waiting  default/a, default/b, default/c: its start was not seen
   to accept the risk: bulkhead protect -A --accept start
 
+the next rollout shows these starts, so you can wait for it; a restart ends open connections, and data outside volumes can be lost
 restart  with downtime: default/a, default/b, default/c
   run: docker restart a-1 && docker restart b-1 && docker restart c-1
 `

@@ -85,8 +85,23 @@ func (r *run) takeAll(ctx context.Context) error {
 		return err
 	}
 	r.NoteExposure(ctx)
+	if err := r.checkAnswers(ctx); err != nil {
+		return err
+	}
 	r.Conclude()
 	return nil
+}
+
+// checkAnswers compares the answers of the run with the policies that its steps have left.
+func (r *run) checkAnswers(ctx context.Context) error {
+	if len(r.Opts.Answers) == 0 {
+		return nil
+	}
+	var now rollout.Facts
+	if err := now.LoadPolicies(ctx, r.client); err != nil {
+		return err
+	}
+	return r.CheckPublishedPorts(ctx, &now)
 }
 
 // prepare assesses the services, asks for the decisions that they need, and plans their steps.
@@ -116,7 +131,7 @@ func (r *run) prepare(ctx context.Context) error {
 // takeSteps takes the planned steps, and then offers the optional ones.
 func (r *run) takeSteps(ctx context.Context) error {
 	for _, step := range r.Report.Steps {
-		if err := r.take(ctx, step); err != nil {
+		if err := r.take(ctx, step, true); err != nil {
 			return err
 		}
 	}

@@ -81,6 +81,10 @@ func (b backend) Generate(ctx context.Context, namespace, service, format string
 	return b.Service.Generate(ctx, api.GenerateRequest{Namespace: namespace, Service: service, Format: format})
 }
 
+func (b backend) History(ctx context.Context, limit int) ([]api.Generation, error) {
+	return b.Desired.History(ctx, limit)
+}
+
 func (b backend) Apply(ctx context.Context, r api.ApplyRequest) (api.ApplyResult, error) {
 	result, err := b.Service.Apply(ctx, r)
 	if b.scene.afterApply != nil {
@@ -239,7 +243,7 @@ func (s *scene) execute(input string, args []string) (string, error) {
 	root := &cobra.Command{Use: "bulkhead", SilenceErrors: true, SilenceUsage: true}
 	root.PersistentPreRunE = func(cmd *cobra.Command, _ []string) error { return env.CheckGlobals(cmd) }
 	env.GlobalFlags(root)
-	root.AddCommand(protect.Command(env), changecmd.Allow(env), changecmd.Deny(env), changecmd.Undo(env))
+	root.AddCommand(protect.Command(env), changecmd.Allow(env), changecmd.Deny(env), changecmd.Undo(env), changecmd.Mode(env))
 	policies := &cobra.Command{Use: "policy"}
 	policies.AddCommand(policycmd.Simulate(env), changecmd.PolicyGenerate(env), changecmd.PolicyApply(env))
 	root.AddCommand(policies)

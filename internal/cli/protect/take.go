@@ -9,29 +9,33 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/change"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/impact"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/rollout"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/terminal"
 )
 
-// take shows a step with its effect, and applies or writes it if it is confirmed.
-func (r *run) take(ctx context.Context, step *rollout.Step) error {
-	// Earlier steps may have changed the effect. Edits of files keep the one that was planned.
-	request := step.Change.Request()
-	request.Shadows = step.Shadows
-	request.Message += ": " + r.stepTitle(step)
-	if len(request.Message) > change.MaxMessage {
-		request.Message = strings.ToValidUTF8(request.Message[:change.MaxMessage], "")
+// take judges a step, shows it with its effect, and applies or writes it if it is confirmed. A step that is held back leaves
+// the report. Its reasons keep the run from being done only if the user has asked for it.
+func (r *run) take(ctx context.Context, step *rollout.Step, asked bool) error {
+	p, err := r.Preview(ctx, step)                                      // earlier steps may have changed the effect
+	definedByFile := r.Opts.Out != "" && api.HasCode(err, api.Conflict) // the directory may be the daemon's policyDir
+	if err != nil && !definedByFile {
+		return err
 	}
-	var p api.Preview
-	var err error
-	if r.Opts.Out == "" || len(request.Edits) == 0 {
-		p, err = r.Preview(ctx, request)
-		definedByFile := r.Opts.Out != "" && api.HasCode(err, api.Conflict) // the directory may be the daemon's policyDir
-		if err != nil && !definedByFile {
-			return err
+	request := step.Request()
+	if r.Opts.Out != "" && len(request.Edits) > 0 {
+		p.Effect = nil // edits of files keep the one that was planned
+	}
+
+	if held := r.Admit(ctx, step, p); len(held.Waits) > 0 {
+		if !asked {
+			held = held.Optional()
 		}
-		step.SetEffect(p)
+		r.Report.Add(held)
+		r.Report.Steps = slices.DeleteFunc(slices.Clone(r.Report.Steps), func(s *rollout.Step) bool { return s == step })
+		return nil
 	}
+	step.SetPreview(p)
 
 	r.printStep(step)
 	if !r.confirm(step) {
@@ -41,12 +45,17 @@ func (r *run) take(ctx context.Context, step *rollout.Step) error {
 		return r.write(ctx, step)
 	}
 	if r.terminal != nil { // the user may have read for a long time
-		if p, err = r.Preview(ctx, request); err != nil {
+		if p, err = r.Preview(ctx, step); err != nil {
 			return err
 		}
 	}
 	if err := r.checkUnchanged(ctx, step, p); err != nil {
 		return err
+	}
+
+	request.Message += ": " + r.stepTitle(step)
+	if len(request.Message) > change.MaxMessage {
+		request.Message = strings.ToValidUTF8(request.Message[:change.MaxMessage], "")
 	}
 	request.Token = p.Token // it covers the time after this check
 	return r.apply(ctx, step, request)
@@ -67,11 +76,10 @@ func (r *run) checkUnchanged(ctx context.Context, step *rollout.Step, p api.Prev
 		return cli.Refused("%s was changed after the step was planned"+again, what)
 	}
 
-	for _, row := range p.Breaks {
-		if !step.MayBreak(row.Edge) {
-			return cli.Refused("the step would now break %s"+again, rollout.EdgeText(r.env.ShowEdge(row.Edge)))
-		}
+	if unintended := r.Unintended(ctx, step, p); len(unintended) > 0 {
+		return cli.Refused("the step would now %s"+again, impact.Describe(unintended[0], r.env.Show))
 	}
+
 	shown := gainLines(&step.Effect)
 	for _, line := range gainLines(p.Effect) {
 		if !slices.Contains(shown, line) && step.Action != rollout.StartTrial { // a trial is open toward any new workload

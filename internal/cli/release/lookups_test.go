@@ -101,7 +101,7 @@ func TestLookupsOfRecords(t *testing.T) {
 		if got := check(t, web(setting), lookupList("app: web", record), release.Options{}).Hints; len(got) > 0 {
 			t.Errorf("%s with its record listed: got hints %v, want none", setting, got)
 		}
-		want := "bulkhead allow shop/web " + record + " lookup"
+		want := "bulkhead allow shop/web " + record + " lookup --future"
 		if got := check(t, web(setting), lookupList("app: web", host), release.Options{}).Hints; len(got) != 1 || got[0].Commands[0] != want {
 			t.Errorf("%s with its host listed: got hints %v, want one with %s", setting, got, want)
 		}

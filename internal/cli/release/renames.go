@@ -14,6 +14,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/model/declared"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/resolve"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
+	"github.com/bulkhead-firewall/bulkhead/kube"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -87,7 +88,8 @@ func (c *checker) losesMode(old, w *identity.Workload) bool {
 
 	selecting := slices.Concat(c.after.set.Selecting(w, policy.Ingress), c.after.set.Selecting(w, policy.Egress))
 	carried := slices.ContainsFunc(selecting, func(p *policy.Policy) bool { return p.WorkloadMode() == policy.Enforce })
-	return !carried && !isEnforced(w.Service.String()) && !isEnforced("*")
+	byNamespace := w.NamespaceLabels[kube.ModeLabel] == policy.Enforce.String()
+	return !carried && !byNamespace && !isEnforced(w.Service.String()) && !isEnforced("*")
 }
 
 // lostLookups returns a policy that restricted the lookups of a workload's predecessor, if none restricts its own. old is

@@ -136,7 +136,7 @@ func (c *checker) check(d dependency) {
 	case d.hint || d.obstacle != "":
 		denial.Commands = c.allowCommands(calls)
 		if record := d.ends.Outside.Lookup; record != row.Server && !c.after.resolves(calls[0]) {
-			denial.Commands = slices.Insert(denial.Commands, 0, command.Allow(command.Lookup(shown.Client, record)).Out(c.dir).String())
+			denial.Commands = slices.Insert(denial.Commands, 0, c.allowCommand(calls[0], command.Lookup(shown.Client, record)))
 		}
 	case row.Port == 0 && calls[0].Protocol.HasPorts():
 		denial.Obstacle = unknownPort(calls)
@@ -177,9 +177,19 @@ func (c *checker) allowCommands(calls []declared.Call) (out []string) {
 			named.Port = apiService.Ports[0].Port
 		}
 		named.UnknownPort = named.Port == 0 && call.Protocol.HasPorts()
-		out = append(out, command.Allow(named.Shown(c.words.Name)).Out(c.dir).String())
+		out = append(out, c.allowCommand(call, named.Shown(c.words.Name)))
 	}
 	return out
+}
+
+// allowCommand returns the command for a call, in a form that works before the release is deployed.
+func (c *checker) allowCommand(call declared.Call, named command.Call) string {
+	isNew := func(w *identity.Workload) bool { return w != nil && len(c.before.workloads[w.Service]) == 0 }
+	allow := command.Allow(named).Out(c.dir)
+	if isNew(call.Client) || isNew(call.Server) {
+		allow = allow.Flag("--future")
+	}
+	return allow.String()
 }
 
 // allowRules returns the lasting Allow rules of a workload, which may be nil.

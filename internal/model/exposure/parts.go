@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
 	"github.com/bulkhead-firewall/bulkhead/internal/portset"
@@ -16,6 +17,10 @@ import (
 
 // DefaultIdle is how long a permission may be unused before it is offered for removal.
 const DefaultIdle = 30 * 24 * time.Hour
+
+// unseenUse is how long after its last record a call may go on without another. The kernel logs a call once a minute, and
+// a UDP flow bypasses the counters for 30 seconds at a time. The first use is always recorded immediately.
+const unseenUse = 90 * time.Second
 
 // part is one peer and one port of an Allow rule.
 type part struct {
@@ -83,16 +88,17 @@ func (s *survey) setOf(x *part) *policy.Set {
 
 // finding is what a part allows at all ends that its policy selects.
 type finding struct {
-	grants  bool      // more than the implicit permissions
-	other   bool      // more than refused connections
-	toClass bool      // it has excess for a whole namespace, the cluster or the world
-	toPeers bool      // it has excess for single services, address blocks or DNS names
-	spared  bool      // it serves rare events, so a lack of traffic says nothing
-	needed  bool      // the generator would write it
-	used    bool      // a connection that was not refused has used it
-	last    time.Time // of those connections, or of the decision to accept one
-	refused []api.Connection
-	runs    []time.Time // see lastRun, for each job at either end
+	grants   bool      // more than the implicit permissions
+	other    bool      // more than refused connections
+	toClass  bool      // it has excess for a whole namespace, the cluster or the world
+	toPeers  bool      // it has excess for single services, address blocks or DNS names
+	spared   bool      // it serves rare events, so a lack of traffic says nothing
+	needed   bool      // the generator would write it
+	used     bool      // a connection that was not refused has used it
+	last     time.Time // of those connections, or of the decision to accept one
+	lastCall time.Time // of those connections
+	refused  []api.Connection
+	runs     []time.Time // see lastRun, for each job at either end
 }
 
 // policyExcess lists the parts that could be narrowed or removed, of the policies that concern the selected services.
@@ -223,7 +229,8 @@ func (f *finding) note(u use, allowed bool) {
 	e := u.edge
 	if !e.Refused() {
 		f.used = f.used || !e.Waits()
-		f.spared = f.spared || u.declared
+		f.spared = f.spared || u.declared || e.Protocol == identity.SCTP // nothing shows that an association is still open
+		f.lastCall = ordered.Later(f.lastCall, e.Last)
 		f.last = ordered.Later(f.last, ordered.Later(e.Last, e.Decision.At))
 		return
 	}
@@ -270,10 +277,10 @@ func (s *survey) unusedSince(x *part, f *finding, lastOfRule time.Time, idle tim
 	}
 
 	// If the kernel has counted connections for the rule that no edge explains, any part may have had them.
-	since := ordered.Later(stats.Since, f.last)
+	since, lastCall := ordered.Later(stats.Since, f.last), f.lastCall
 	for _, r := range stats.Rules {
 		if r.Direction == x.direction.String() && r.Index == x.index && r.Last != nil && s.Now.Sub(lastOfRule) >= idle {
-			since = ordered.Later(since, *r.Last)
+			since, lastCall = ordered.Later(since, *r.Last), ordered.Later(lastCall, *r.Last)
 		}
 	}
 
@@ -282,7 +289,8 @@ func (s *survey) unusedSince(x *part, f *finding, lastOfRule time.Time, idle tim
 
 	// A job has shown that it does without the part only if it ran after the idle time had passed.
 	tooEarly := func(at time.Time) bool { return at.Sub(since) < idle }
-	if tooEarly(s.Now) || slices.ContainsFunc(f.runs, tooEarly) {
+	mayContinue := s.Now.Sub(lastCall.Add(unseenUse)) < idle
+	if tooEarly(s.Now) || mayContinue || slices.ContainsFunc(f.runs, tooEarly) {
 		return nil
 	}
 	return &since

@@ -20,6 +20,11 @@ func (c *comparison) compareEdges() api.Preview {
 	byName := make(map[string]*flow.Edge, len(c.Edges))
 	for i := range c.Edges {
 		e := c.Resolve(&c.Edges[i])
+		if HasClientAddresses(&c.Edges[i]) && len(e.Clients) > 0 {
+			if e.Clients = c.withoutLastingBans(&e); len(e.Clients) == 0 {
+				continue
+			}
+		}
 		e.Clients = withFreeReplicas(c.before, e.Clients)
 		e.Servers = withFreeReplicas(c.before, e.Servers)
 		seen = append(seen, e)
@@ -46,7 +51,11 @@ func (c *comparison) compareEdges() api.Preview {
 			if e.Server.Kind == identity.World && e.Server.Name != "" && len(e.Addrs.Items) > 0 {
 				row.Server = x.Who.Server.Addr.String() // the change may concern only one address of the name
 			}
-			out = append(out, row)
+			if denied && HasClientAddresses(e) {
+				out = append(out, c.byClient(row, x.Edge, now)...)
+			} else {
+				out = append(out, row)
+			}
 		}
 		return out
 	}

@@ -2,6 +2,8 @@
 // API, the admission webhook, the users who only see ServiceGraphs, and recordings in files; [Graph] is the service
 // graph. The package does no I/O.
 //
+// A preview lists its consequences as values, and [Judge] alone decides which of them hold a change back.
+//
 // A preview works on a snapshot and takes no lock that a change needs.
 package impact
 
@@ -25,6 +27,7 @@ import (
 type Evidence struct {
 	View        *identity.View
 	Edges       []flow.Edge // the edges that had traffic
+	Refused     []flow.Edge // the edges that a user has denied, with or without traffic
 	Unseen      []declared.Dependency
 	NotReady    map[identity.Service]string // why a service has not been observed enough
 	Gaps        []string                    // why edges may be missing
@@ -87,14 +90,18 @@ func WithReport(p *change.Plan, ev *Evidence, namespace string) (api.Preview, si
 	}
 	out.Modes, out.DisplayModes = p.Result.Modes, p.Result.DisplayModes
 	out.ModeServices = servicesWithNewMode(p)
-	out.NewlyEnforced = newlyEnforced(p, c.namespace)
-	out.Warnings, out.Opened = Unisolated(p)
-	out.Warnings = slices.Concat(out.Warnings, p.Result.Warnings, c.notReady())
 	out.Incomplete = ev.Gaps
 	if CanDeny(p) {
 		out.Risks = c.risks()
 		out.Enforced = anyService(p, c.namespace, func(s identity.Service) bool { return p.Modes.Of(s) == policy.Enforce })
 	}
+
+	out.Consequences = slices.Concat(ofCalls(&out), c.liftedDenials(), OfServices(p, c.namespace))
+	for _, x := range OfKind(out.Consequences, api.ConsequenceEnforces) {
+		out.NewlyEnforced = append(out.NewlyEnforced, x.Service)
+	}
+	out.Warnings, out.Opened = OpeningWarnings(out.Consequences, base.View)
+	out.Warnings = slices.Concat(out.Warnings, p.Result.Warnings, c.notReady())
 	return out, c.report
 }
 

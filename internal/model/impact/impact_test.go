@@ -190,14 +190,14 @@ func TestPreviewOfEvidence(t *testing.T) {
 	})
 }
 
-func TestUnisolated(t *testing.T) {
+func TestOpeningWarnings(t *testing.T) {
 	for mode, want := range map[string][]string{"alert": nil, "enforce": {"ingress of shop/cart"}} {
 		s := shopState(t, api.ApplyRequest{Files: cartAdmits("web"), Mode: mode})
-		warnings, opened := Unisolated(planOf(t, s, api.ApplyRequest{Do: api.DoDelete, Files: cartAdmits("web")}))
+		warnings, opened := OpeningWarnings(OfServices(planOf(t, s, api.ApplyRequest{Do: api.DoDelete, Files: cartAdmits("web")}), ""), s.View)
 		if len(warnings) != 1 || !slices.Equal(opened, want) {
 			t.Errorf("mode %s: a deletion warns %q and opens %q", mode, warnings, opened)
 		}
-		if warnings, _ := Unisolated(planOf(t, s, api.ApplyRequest{Files: cartAdmits("old")})); warnings != nil {
+		if warnings, _ := OpeningWarnings(OfServices(planOf(t, s, api.ApplyRequest{Files: cartAdmits("old")}), ""), s.View); warnings != nil {
 			t.Errorf("mode %s: a change of peers warns %q", mode, warnings)
 		}
 	}

@@ -2,8 +2,13 @@ package impact
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/flow"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/resolve"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/effect"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -35,4 +40,34 @@ func lookupRows(u *effect.Universe, subject *effect.Party, versions [][2]*policy
 		}
 	}
 	return out
+}
+
+// CalledName is an outside name that a service has called.
+type CalledName struct {
+	Client identity.Service
+	Name   string
+}
+
+// BlockedNames returns the names to which policy denies every recorded call of a client. Their lookups are no reason to
+// list them: an attacker's name would keep the way out that the list is meant to close.
+func BlockedNames(current *state.State, edges []flow.Edge) map[CalledName]bool {
+	world := current.WithoutQuarantines().Lasting().World()
+	blocked := map[CalledName]bool{}
+	for i := range edges {
+		e := &edges[i]
+		if e.Server.Kind != identity.World {
+			continue
+		}
+		seen := resolve.SeenEdge(current.View, e)
+		for _, name := range slices.Concat(e.NameList(), e.MergedNames()) {
+			if len(seen.Hosts) > 0 { // each of many merged hosts has its own verdict
+				seen.Hosts = []string{name}
+			}
+			d, _, known := world.Strictest(&seen)
+			key := CalledName{e.Client.Service, name}
+			others, called := blocked[key]
+			blocked[key] = (others || !called) && known && d.Verdict == policy.Deny && !e.Decision.Accepted
+		}
+	}
+	return blocked
 }

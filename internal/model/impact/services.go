@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/directory"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/change"
@@ -24,22 +25,82 @@ func startsEnforcing(p *change.Plan) func(identity.Service) bool {
 	}
 }
 
-// newlyEnforced names the running and recent services that a plan begins to enforce, in one namespace unless that is empty.
-func newlyEnforced(p *change.Plan, namespace string) (names []string) {
-	known := map[identity.Service]bool{}
+// OfServices compares the mode, the isolation and the lookups of each running or recent service before and after a
+// finished plan, in one namespace unless that is empty. The result is sorted by service.
+func OfServices(p *change.Plan, namespace string) (out []api.Consequence) {
+	edited := map[string]bool{} // the namespaces whose active policies change; "" for cluster-wide ones
+	for _, x := range p.Diff {
+		edited[x.Namespace] = edited[x.Namespace] || !x.Shadow
+	}
+
+	variants := map[identity.Service][]*identity.Workload{} // policies cannot tell replicas with the same labels apart
 	view := p.Base().View
 	for _, w := range slices.Concat(view.Workloads, view.Past(p.At)) {
-		if !w.HostNetwork && (namespace == "" || w.Namespace == namespace) {
-			known[w.Service] = true
+		known := variants[w.Service]
+		isReplica := len(known) > 0 && w.SameLabels(known[len(known)-1])
+		if !w.HostNetwork && !isReplica && (namespace == "" || w.Namespace == namespace) {
+			variants[w.Service] = append(known, w)
 		}
 	}
-	starts := startsEnforcing(p)
-	for _, s := range resolve.SortedServices(known) {
-		if starts(s) {
-			names = append(names, s.String())
+
+	for _, s := range resolve.SortedServices(variants) {
+		x := serviceChange{plan: p, service: s, before: p.ModesBefore.Of(s), after: p.Modes.Of(s)}
+		x.compareModes()
+		if edited[""] || edited[s.Namespace] {
+			for _, w := range variants[s] {
+				x.comparePolicies(w)
+			}
+		}
+		out = append(out, x.found...)
+	}
+	return out
+}
+
+// serviceChange collects the consequences for one service.
+type serviceChange struct {
+	plan          *change.Plan
+	service       identity.Service
+	before, after policy.Mode
+	found         []api.Consequence
+}
+
+// add records a consequence once. It is latent unless the mode under which it matters is enforce.
+func (x *serviceChange) add(kind, direction, cause string, under policy.Mode) {
+	if !slices.ContainsFunc(x.found, func(c api.Consequence) bool { return c.Kind == kind && c.Direction == direction }) {
+		x.found = append(x.found, api.Consequence{
+			Kind: kind, Service: x.service.String(), Direction: direction, Cause: cause, Latent: under != policy.Enforce,
+		})
+	}
+}
+
+func (x *serviceChange) compareModes() {
+	switch {
+	case x.before == x.after:
+	case x.after == policy.Enforce:
+		x.add(api.ConsequenceEnforces, "", "mode "+x.after.String(), x.after)
+	case x.before == policy.Enforce:
+		x.add(api.ConsequenceEndsEnforcement, "", "mode "+x.after.String(), x.before)
+	}
+}
+
+func (x *serviceChange) comparePolicies(w *identity.Workload) {
+	old, next := x.plan.Before.Set, x.plan.After.Set
+	for _, d := range []policy.Direction{policy.Ingress, policy.Egress} {
+		switch before, after := old.Selecting(w, d), next.Selecting(w, d); {
+		case len(before) == 0 && len(after) > 0:
+			x.add(api.ConsequenceIsolates, d.String(), after[0].Key().String(), x.after)
+		case len(before) > 0 && len(after) == 0:
+			x.add(api.ConsequenceEndsIsolation, d.String(), before[0].Key().String(), x.before)
 		}
 	}
-	return names
+
+	// A list that allows every name is a decision, and one with too many names has a warning of its own.
+	switch before, after := old.Lookups(w), next.Lookups(w); {
+	case len(before.Policies) == 0 && after.Restricted():
+		x.add(api.ConsequenceRestrictsLookups, "", after.Policies[0].Key().String(), x.after)
+	case before.Restricted() && len(after.Policies) == 0:
+		x.add(api.ConsequenceOpensLookups, "", before.Policies[0].Key().String(), x.before)
+	}
 }
 
 // servicesWithNewMode names the single services whose mode a plan changes.
@@ -76,37 +137,4 @@ func (c *comparison) notReady() (out []string) {
 		}
 	}
 	return out
-}
-
-// Unisolated returns a warning for each service that loses its last isolating policy in a direction, or its last list of
-// lookups. The learned edges would not reveal such a change. enforced names the affected parts of the services in enforce mode.
-func Unisolated(p *change.Plan) (warnings, enforced []string) {
-	if !slices.ContainsFunc(p.Diff, func(x state.PolicyChange) bool { return x.Before != nil && !x.Shadow }) {
-		return nil, nil
-	}
-	add := func(w *identity.Workload, side, outcome string) {
-		if slices.Contains(warnings, side+outcome) || len(warnings) >= change.MaxWarnings {
-			return
-		}
-		warnings = append(warnings, side+outcome)
-		if p.ModesBefore.Of(w.Service) == policy.Enforce {
-			enforced = append(enforced, side)
-		}
-	}
-
-	words := directory.WordsOf(p.Base().View)
-	for _, w := range p.Base().View.Workloads {
-		for _, dir := range []policy.Direction{policy.Ingress, policy.Egress} {
-			if len(p.Before.Set.Selecting(w, dir)) == 0 || len(p.After.Set.Selecting(w, dir)) > 0 {
-				continue
-			}
-			add(w, fmt.Sprintf("%s of %s", dir, words.Service(w.Service)), " is no longer isolated: all traffic passes unless a policy denies it")
-		}
-
-		// A list that allows every name is a decision, and one with too many names has a warning of its own.
-		if len(p.After.Set.Lookups(w).Policies) == 0 && p.Before.Set.Lookups(w).Restricted() {
-			add(w, "the lookups of "+words.Service(w.Service), " are no longer restricted: data can leave in DNS names")
-		}
-	}
-	return warnings, enforced
 }

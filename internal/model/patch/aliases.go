@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/resolve"
 	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
@@ -172,4 +173,22 @@ func (b *Builder) addrsOf(client *identity.Workload, pattern string) (out []neti
 		}
 	}
 	return ordered.Addrs(out)
+}
+
+// noteSharedAddress names the other recorded calls that stop if the address of a call's server is denied in its place.
+func (b *Builder) noteSharedAddress(c permit.Call) {
+	if len(c.Addrs) != 1 || c.Client.Workload == nil {
+		return
+	}
+	var others []string
+	for i := range b.source.Edges {
+		e := &b.source.Edges[i]
+		hasAddress := slices.ContainsFunc(e.Addrs.Items, func(a flow.Seen[netip.Addr]) bool { return a.What == c.Addrs[0] })
+		if hasAddress && isOnPort(c, e) && includes(c.Client, e.Client) && !includes(c.Server, e.Server) && e.Passed() > 0 {
+			others = append(others, e.Server.String())
+		}
+	}
+	if len(others) > 0 {
+		b.Notef("denying %s also breaks the calls to %s", c.Addrs[0], strings.Join(ordered.Union(others), ", "))
+	}
 }

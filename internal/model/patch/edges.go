@@ -3,6 +3,7 @@ package patch
 import (
 	"net/netip"
 	"slices"
+	"strings"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/flow"
@@ -67,8 +68,7 @@ func decidedEdges(edges []flow.Edge, calls []permit.Call) (out []api.Connection)
 	for i := range edges {
 		e := &edges[i]
 		covers := func(c permit.Call) bool {
-			onPort := e.Protocol == c.Protocol && c.Port <= e.Port && e.Port <= max(c.Port, c.EndPort)
-			return onPort && includes(c.Client, e.Client) && includes(c.Server, e.Server)
+			return isOnPort(c, e) && includes(c.Client, e.Client) && includes(c.Server, e.Server)
 		}
 		if slices.ContainsFunc(calls, covers) {
 			out = append(out, NameOf(e.Key))
@@ -86,41 +86,67 @@ func (b *Builder) recordsDecision(c permit.Call) bool {
 	return b.request.Folder == nil || b.Writer.Passes(c)
 }
 
-// fitsDecision reports whether a review decision can stand for a call. It has one port, and its ends are services or those
-// of a recorded edge.
-func (b *Builder) fitsDecision(c permit.Call) bool {
-	if c.EndPort > c.Port {
-		return false
-	}
-	if c.Client.Workload != nil && c.Server.Workload != nil {
-		return true
-	}
-	return slices.ContainsFunc(decidedEdges(b.source.Edges, []permit.Call{c}), func(e api.Connection) bool {
-		return e.Client == c.Client.String() && e.Server == c.Server.String()
-	})
-}
-
-// unwritten returns the named calls between services that have not happened, and that got no rule at an end because
-// nothing isolates it yet. Only a decision gets such a call into the policy that is generated for that end later.
+// unwritten returns the named calls between services that have not happened, and whose rules do not show the decision. An
+// allowed one got no rule at an end that nothing isolates yet, and only a decision gets it into the first policy of that
+// end. A denied one may only lack a rule, and its refusal lets a later preview name it.
 func (b *Builder) unwritten() (out []api.Connection) {
-	if b.request.Deny || len(b.request.Calls) == 0 {
+	if len(b.request.Calls) == 0 {
 		return nil
 	}
 	isolated := func(w *identity.Workload, d policy.Direction) bool {
 		return slices.ContainsFunc(b.Writer.Result().About(w, d), func(p *policy.Policy) bool { return p.Isolates(d) })
 	}
 	for _, c := range b.decided {
-		client, server := c.Client.Workload, c.Server.Workload
-		if !c.Explicit || client == nil || server == nil || c.EndPort > c.Port {
+		if !c.Explicit || !isBetweenServices(c) || b.isRecorded(c) {
 			continue
 		}
-		name := api.Connection{Client: client.Service.String(), Server: server.Service.String(), Protocol: c.Protocol.String(), Port: c.Port}
-		written := isolated(client, policy.Egress) && isolated(server, policy.Ingress)
-		if !written && !slices.Contains(out, name) && len(decidedEdges(b.source.Edges, []permit.Call{c})) == 0 {
+		name := api.Connection{Client: c.Client.String(), Server: c.Server.String(), Protocol: c.Protocol.String(), Port: c.Port}
+		atClient, atServer := isolated(c.Client.Workload, policy.Egress), isolated(c.Server.Workload, policy.Ingress)
+		written := atClient && atServer
+		if b.request.Deny {
+			written = !atClient && !atServer
+		}
+		if !written && !slices.Contains(out, name) {
 			out = append(out, name)
 		}
 	}
 	return out
+}
+
+// fitsDecision reports whether a review decision can stand for a call.
+func (b *Builder) fitsDecision(c permit.Call) bool { return isBetweenServices(c) || b.isRecorded(c) }
+
+// isBetweenServices reports whether a call has one port, and a service at each end.
+func isBetweenServices(c permit.Call) bool {
+	return c.Client.Workload != nil && c.Server.Workload != nil && c.EndPort <= c.Port
+}
+
+func isOnPort(c permit.Call, e *flow.Edge) bool {
+	return e.Protocol == c.Protocol && c.Port <= e.Port && e.Port <= max(c.Port, c.EndPort)
+}
+
+// isRecorded reports whether an edge stands for exactly a call.
+func (b *Builder) isRecorded(c permit.Call) bool {
+	return c.EndPort <= c.Port && slices.ContainsFunc(decidedEdges(b.source.Edges, []permit.Call{c}), func(e api.Connection) bool {
+		return e.Client == c.Client.String() && e.Server == c.Server.String()
+	})
+}
+
+// needsPin reports whether only a Deny rule can keep a later step from lifting the denial of a call unnoticed. A preview
+// names the refused edges that it opens, and a step that opens the whole world says so. A team records no refusal. A
+// call that was never allowed needs no pin, unless it is that of an outside client, which users ban in advance.
+func (b *Builder) needsPin(c permit.Call) bool {
+	isWorld := func(end permit.End) bool {
+		return end.Peer.Network == policy.NetworkWorld || (end.Peer.IPBlock != nil && strings.HasSuffix(end.Peer.IPBlock.CIDR, "/0"))
+	}
+	switch {
+	case isWorld(c.Client) || isWorld(c.Server):
+		return false
+	case c.Client.Peer.IPBlock != nil:
+		return true
+	}
+	recordsRefusal := b.source.Namespace == "" && b.fitsDecision(c)
+	return !recordsRefusal && b.Writer.Passes(c)
 }
 
 func includes(end permit.End, recorded flow.End) bool {

@@ -175,6 +175,10 @@ func (b *Builder) service(name string) (permit.End, error) {
 		return permit.End{}, resolve.Error(err)
 	case (err != nil || m.Services[0].OnlyNamed) && len(view.Endpoints(s.Namespace, s.Name)) > 0:
 		return permit.End{Peer: policy.Peer{Service: &policy.ServiceRef{Namespace: s.Namespace, Name: s.Name}}}, nil
+	case err != nil && b.request.Future:
+		future := b.source.Services.Future(s)
+		b.Notef("%s is not deployed yet, so its rules apply to that exact name", name)
+		return permit.End{Workload: b.source.Services.Workloads(future)[0]}, nil
 	case err != nil:
 		return permit.End{}, api.Errorf(api.NotFound, "service %s is not known, so nothing was changed; %s", name, unresolved.Hint())
 	}

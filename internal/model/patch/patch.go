@@ -157,7 +157,8 @@ func (b *Builder) Decide(calls ...permit.Call) bool {
 			calls[i].Addrs = b.addrsOf(c.Client.Workload, name)
 			calls[i].Aliased = b.request.Deny && len(b.allowedOrigins(c.Client.Workload, name)) > 0
 		}
-		calls[i].Ahead = !b.request.Deny && (b.request.Ahead || !b.recordsDecision(calls[i]))
+		calls[i].Pin = b.request.Deny && b.needsPin(calls[i])
+		calls[i].Ahead = !b.request.Deny && (b.request.Ahead || b.request.Future || !b.recordsDecision(calls[i]))
 	}
 	if b.request.Deny {
 		return b.Write(b.deny, calls...)
@@ -185,10 +186,12 @@ func (b *Builder) deny(calls ...permit.Call) error {
 		}
 	case recorded && errors.Is(err, permit.ErrOpenEgress) && !b.Writer.Enforces(calls[0].Client.Workload):
 		b.Notef("%v", err) // its mode lets every denied call pass
+		b.Patch.Pending = append(b.Patch.Pending, err.Error())
 	case recorded && errors.Is(err, permit.ErrOpenEgress):
 		b.Obstaclef("%s: %v", calls[0], err)
 	case recorded && errors.Is(err, permit.ErrWideRule):
 		b.Obstaclef("%s still passes: %v", calls[0], err)
+		b.noteSharedAddress(calls[0])
 	default:
 		return err
 	}
@@ -296,6 +299,7 @@ func (b *Builder) Finish() (api.Patch, error) {
 	out := b.Patch
 	out.Edits = append(Texts(edits), out.Edits...)
 	out.Notes = append(out.Notes, b.Writer.Notes()...)
+	out.Pending = ordered.Union(out.Pending, b.Writer.Pending())
 	out.Commands = command.Merge(out.Commands, b.Writer.Commands()...)
 	out.Services = ordered.Union(out.Services)
 	listed := map[api.Connection]bool{}

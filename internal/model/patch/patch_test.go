@@ -156,9 +156,9 @@ func TestIntents(t *testing.T) {
 			"[{key: app, operator: In, values: [web, cache]}]}}], "+sql+"}]"), deny, "p" + closes, "app: cache"},
 		{"a wide rule with precedence", native("p", db+", priority: 7, ingress: [{}]"), deny, "deny-db-from-web" + closes, "priority: 7"},
 		{"a block with an allowed pod", portable("p", db+", ingress: [{"+fromWeb+"}]"), "deny 10.0.0.0/24 shop/db 5432",
-			"10.0.0.0/24 → shop/db TCP/5432: a CIDR stands only for outside addresses, so the call stays allowed for shop/web; " +
+			"deny-db-from-10-0-0-0-24; 10.0.0.0/24 → shop/db TCP/5432: a CIDR stands only for outside addresses, so the call stays allowed for shop/web; " +
 				"deny each service by name", ""},
-		{"a block with denied pods", portable("p", db), "deny 10.0.0.0/24 shop/db 5432", "", ""},
+		{"a block with denied pods", portable("p", db), "deny 10.0.0.0/24 shop/db 5432", "deny-db-from-10-0-0-0-24", ""},
 		{"a block of one pod", portable("p", db), "allow 10.0.0.2/32 shop/db 5432", "p" + opens, "app: web"},
 		{"no isolation", "", deny, "deny-web-to-db; shop/web -TCP/5432 shop/db", ""},
 	} {

@@ -4,19 +4,16 @@ import (
 	"context"
 	"maps"
 	"slices"
-	"strings"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/exposure"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/proposal"
-	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
-	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
 // Every answer of a run ends in one of three ways: a policy records it or a step implements it, the report says what it
 // waits for, or the report says that it has no effect. This file accounts for them.
 
-func isAboutExcess(id string) bool { return strings.HasPrefix(id, exposure.ServiceQuestion("")) }
+func isAboutExcess(id string) bool { return proposal.ParseID(id).Kind == proposal.Wide }
 
 // checkAnswers verifies the choices of the given answers, and drops those that match no question. asked are the questions
 // about excess.
@@ -50,8 +47,9 @@ func (r *Run) checkAnswers(ctx context.Context, plan *Plan, asked []api.Question
 // noteUnpublished points out an answer about a port that is neither published nor called from outside. It may be meant
 // for the next release, or be mistyped.
 func (r *Run) noteUnpublished(plan *Plan, q api.Question) {
-	port, isAboutPort := strings.CutPrefix(q.ID, "published:"+q.Service+":")
-	if !isAboutPort || q.Required || r.Opts.Answers[q.ID] == "" {
+	subject := proposal.ParseID(q.ID)
+	port := subject.Detail
+	if subject.Kind != proposal.Published || q.Required || r.Opts.Answers[q.ID] == "" {
 		return
 	}
 	workloads := slices.DeleteFunc(slices.Clone(r.Facts.Workloads), func(w api.Workload) bool { return w.Service != q.Service })
@@ -129,26 +127,6 @@ func (r *Run) accountForAnswers() {
 		default:
 			r.Report.Waitf(id, "the answer to %s has no effect: no rule can be generated for it", r.Facts.question(id))
 			delete(r.Opts.Answers, id)
-		}
-	}
-}
-
-// checkClosedPorts gives a reason for each answer that closes a published port which another rule keeps open.
-func (r *Run) checkClosedPorts() {
-	for _, id := range slices.Sorted(maps.Keys(r.Opts.Answers)) {
-		q := api.Question{ID: id, Service: proposal.ServiceOf(id), Direction: policy.Ingress.String()}
-		if !strings.HasPrefix(id, "published:") || r.Opts.Answers[id] == "outside" || r.pendingAnswers()[id] != "" {
-			continue
-		}
-		for _, x := range r.exposure.Policies {
-			p := r.Facts.active(policy.Key(x.PolicyName))
-			for i, permission := range permissionsOf(x) {
-				admitsOutside := permission.Peer == nil || isOutside(permission.Peer)
-				if p != nil && slices.Contains(p.Selects, q.Service) && x.Parts[i].Wide && admitsOutside && isAbout(q, permission) {
-					r.Report.Waitf(id, "the answer to %s waits until %s is narrowed, which still allows %s",
-						r.Facts.question(id), p.Key(), quote.Text(x.Parts[i].Text))
-				}
-			}
 		}
 	}
 }

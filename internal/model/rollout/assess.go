@@ -5,6 +5,7 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/declared"
@@ -30,11 +31,18 @@ func Assess(f *Facts, o *Options) *Report {
 		}
 		s := &Service{Name: m.Service, Mode: m.Mode}
 		s.Stage, s.Next = f.stage(m, o)
-		if s.Stage != Enforced {
+
+		// This step only adds the upstreams of a DNS server, and a restart before it could end all name resolution.
+		s.urgent = (m.Mode == enforceMode || len(f.Own(m.Service)) > 0) && len(f.upstreamRules(m.Service)) > 0
+		if s.urgent {
+			s.Next = Update
+		}
+
+		if s.Stage != Enforced && !s.urgent {
 			for _, b := range f.Blockers(m, s.Next, o) {
 				s.Block(o.Accept, b)
 			}
-		} else {
+		} else if s.Stage == Enforced {
 			s.Blockers = inactive(m)
 			r.Remark(nil, f.enforcedNotes(m)...)
 			r.Remark(nil, f.unseenNotes(m)...)
@@ -106,7 +114,7 @@ func (f *Facts) stage(m api.ServiceMode, o *Options) (Stage, Action) {
 	}
 	// An enforced job that has ended gets its accepted connections at once: while they are denied, it cannot finish a trial.
 	ended := enforces && m.Workloads == 0
-	if (hasOwn || stage == Enforced || ended) && f.lacksRules(m.Service) || enforces && f.lacksUpstreams(m.Service) {
+	if (hasOwn || stage == Enforced || ended) && f.lacksAccepted(m.Service) {
 		next = Update
 	}
 	return stage, next
@@ -124,17 +132,13 @@ func (f *Facts) mayShareList(m api.ServiceMode) bool {
 
 // Blockers returns the reasons why a service cannot take its next action.
 func (f *Facts) Blockers(m api.ServiceMode, next Action, o *Options) (out []Blocker) {
-	if next == Update && f.lacksUpstreams(m.Service) {
-		return nil // the step only adds rules, and a restart before it could end all name resolution
-	}
-
 	for _, e := range f.undecided() {
 		if touches(e.Edge, m.Service) {
 			out = append(out, Blocker{Reason: f.describe(e), Commands: f.decisions(e, o), Edge: e.Edge})
 		}
 	}
 	switch {
-	case f.Team && f.onlySetsMode(m.Service, next) && !canCarry(m, modeAfter[next]):
+	case f.Team && f.onlySetsMode(m.Service, next) && !canCarry(m, actions[next].mode):
 		return append(out, Blocker{
 			Reason:   "only a cluster administrator can change its mode, with this command",
 			Commands: []string{o.Scope.String()},
@@ -200,7 +204,7 @@ func (f *Facts) enforcedNotes(m api.ServiceMode) []terminal.Text {
 	case len(f.Own(m.Service)) == 0 && denied: // mode learn is not suggested, because the other end would still deny the connections
 		return []terminal.Text{terminal.Textf("%s has no policy of its own; allowing one of its denials creates one", name)}
 	case len(f.Own(m.Service)) == 0:
-		return []terminal.Text{terminal.Textf("%s has no policy of its own; to learn one: %s", name, command.Mode(name, "learn"))}
+		return []terminal.Text{terminal.Textf("%s has no policy of its own; to find its calls: %s", name, command.Trial(time.Hour, name))}
 	case len(m.Isolated) == 1:
 		return []terminal.Text{terminal.Textf("%s is restricted in its %s only; "+
 			"to see a policy for both directions: %s", name, m.Isolated[0], command.Generate(name))}

@@ -12,6 +12,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/directory"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/exposure"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/impact"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/policytext"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
@@ -37,11 +38,7 @@ func (r *Run) closeCommands(service string) []string {
 	if r.Opts.Namespace != "" {
 		return []string{r.Command().Flag("--close").String()}
 	}
-	opts := *r.Opts
-	opts.Scope = command.Protect().In(r.Facts.applicationOf(service))
-	whole := *r
-	whole.Opts = &opts
-	return []string{whole.Command().Flag("--close").String()}
+	return []string{r.within(command.Protect().In(r.Facts.applicationOf(service))).Command().Flag("--close").String()}
 }
 
 // NeedsSteps reports whether a service is not enforced yet, and has connections.
@@ -92,7 +89,8 @@ func isVersionOf(p ActivePolicy, d Document) bool {
 	return old != nil && policytext.SameRules(old, ParseOne(d.Text))
 }
 
-// ClosingStep returns the step that isolates future services. A preview that breaks an edge is an error.
+// ClosingStep returns the step that isolates future services. A broken call is an error, and no risk that can be
+// accepted. [Run.Admit] reports the other consequences.
 func (r *Run) ClosingStep(ctx context.Context) (*Step, error) {
 	name := r.Opts.Namespace
 	c, err := r.closingChange()
@@ -118,23 +116,22 @@ func (r *Run) ClosingStep(ctx context.Context) (*Step, error) {
 
 	step := &Step{Action: Close, State: Planned}
 	step.SetChange(c)
-	p, err := r.Preview(ctx, c.Request())
+	p, err := r.Preview(ctx, step)
 	if err != nil {
 		return nil, err
 	}
 	if closing := c.Docs[0]; closing.Edit == nil && slices.Contains(p.Changed, closing.Key.String()) {
 		return nil, fmt.Errorf("close %s: it would replace %s; rename that policy first", name, closing.Key)
 	}
-	if len(p.Breaks) > 0 {
-		return nil, r.brokenByClosing(p.Breaks[0])
+	if broken := impact.OfKind(r.Unintended(ctx, step, p), breaks); len(broken) > 0 {
+		return nil, r.brokenByClosing(broken[0])
 	}
-	step.SetEffect(p)
 	step.Risks = slices.Concat(r.risks(p, Close), r.closingRisks(len(kept) > 0), lost, []string{r.requirement()})
 	return step, nil
 }
 
-// keepUnusedCalls returns the rules for the calls that a user allowed before they were made. An end that was open got no
-// rule then, and closing isolates it without generating one. If no rules can be written, risks names the calls.
+// keepUnusedCalls returns the rules for the calls that a user allowed, and that have not passed yet. An end that was open got
+// no rule then, and closing isolates it without generating one. If no rules can be written, risks names the calls.
 func (r *Run) keepUnusedCalls(ctx context.Context) (docs []Document, risks []string, err error) {
 	getsIsolated := func(service string, d policy.Direction) bool {
 		inRun := slices.ContainsFunc(r.Report.Services, func(s *Service) bool { return s.Name == service })
@@ -142,7 +139,7 @@ func (r *Run) keepUnusedCalls(ctx context.Context) (docs []Document, risks []str
 	}
 	intent := api.PatchRequest{Ahead: true}
 	for _, e := range r.Facts.Review.Held {
-		isUnused := e.State == StateAccepted && e.Count+e.Denied == 0
+		isUnused := e.State == StateAccepted && e.Count == 0 && (e.Denied == 0 || len(e.DeniedBy) == 0)
 		if isUnused && (getsIsolated(e.Client, policy.Egress) || getsIsolated(e.Server, policy.Ingress)) {
 			call := api.Connection{Client: e.Client, Server: e.Server, Protocol: e.Protocol, Port: e.Port}
 			intent.Calls = append(intent.Calls, api.Call{Connection: call})
@@ -188,7 +185,7 @@ func (r *Run) closingRisks(keepsCalls bool) (risks []string) {
 	return risks
 }
 
-// CheckClosing returns the reason why the run's namespace or project cannot be closed yet, or nil. The closing policy
+// CheckClosing returns the error of [Run.ClosingStep], for a caller that only names the command. The closing policy
 // also selects the present services, so it affects those that are open in a direction.
 func (r *Run) CheckClosing(ctx context.Context) error {
 	if !slices.ContainsFunc(r.Report.Services, r.hasOpenDirection) {
@@ -208,15 +205,16 @@ func (f *Facts) isOpen(service string, d policy.Direction) bool {
 }
 
 // brokenByClosing returns the error for a call that closing would break.
-func (r *Run) brokenByClosing(row api.PreviewRow) error {
-	err := fmt.Errorf("close %s: it would break %s: %s", r.Opts.Namespace, r.Facts.edgeText(row.Edge), row.Reason)
+func (r *Run) brokenByClosing(c api.Consequence) error {
+	err := fmt.Errorf("close %s: it would break %s: %s", r.Opts.Namespace, r.Facts.edgeText(*c.Call), c.Cause)
 	for _, s := range r.Report.Services {
-		if touches(row.Edge, s.Name) && r.hasOpenDirection(s) && len(r.Facts.Own(s.Name)) > 0 {
+		if touches(*c.Call, s.Name) && r.hasOpenDirection(s) && len(r.Facts.Own(s.Name)) > 0 {
 			narrow := r.Opts.Scope.Option("--answer", r.Facts.showID(exposure.ServiceQuestion(s.Name))+"="+narrowChoice).Out(r.Opts.Out)
 			return command.Errorf("%w; first give %s rules for both directions: %s", err, r.Facts.Words.Name(s.Name), narrow)
 		}
 	}
-	return err
+	call := r.Facts.Call(*c.Call)
+	return command.Errorf("%w; first run: %s; or: %s", err, command.Allow(call).Out(r.Opts.Out), command.Deny(call).Out(r.Opts.Out))
 }
 
 // closingChange returns the closing policy, which carries the mode enforce, and the modes that go with it.
@@ -287,10 +285,8 @@ func (r *Run) requirement() string {
 		return "a new service starts in the configured mode; unless that is enforce, its connections pass; " +
 			"to deny them until it has a policy, set enforce for " + quote.Shell(namespace) + " in namespaceModes"
 	}
-	purpose, remedy := "let it learn one", command.Mode(cmp.Or(project, namespace)+"/NAME", "learn")
-	if r.Facts.Team { // it cannot lower a mode
-		purpose, remedy = "try it", command.Trial(time.Hour, namespace+"/NAME")
-	}
+	// Mode learn would not do: the enforced servers of the new service would still deny it.
+	remedy := command.Trial(time.Hour, cmp.Or(project, namespace)+"/NAME")
 	r.verbatim = append(r.verbatim, remedy.String())
-	return "a new service can only use DNS until it has a policy; to " + purpose + ", run this before you deploy it: " + remedy.String()
+	return "a new service can only use DNS until it has a policy; to find its calls, run this before you deploy it: " + remedy.String()
 }

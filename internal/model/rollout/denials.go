@@ -98,7 +98,10 @@ func (d Denial) IsLookup() bool { return d.Protocol == api.ProtocolLookup }
 func (f *Facts) decisions(e api.HeldEdge, o *Options) []string {
 	// Denying one port refuses its whole pool. Denying the range would also deny other calls within it.
 	allow, deny := AllowCommand(e, f.Words.Name).Out(o.Out), command.Deny(f.Call(e.Edge)).Out(o.Out)
-
+	if len(e.Addresses) > 0 { // denying the world would also stop the clients that policy allows
+		e.Client = e.Addresses[0]
+		deny = command.Deny(f.Call(e.Edge)).Out(o.Out)
+	}
 	switch {
 	case f.Team:
 		return teamDecision(e, o)
@@ -170,30 +173,12 @@ func (r *Run) Askable() []api.HeldEdge {
 			out = append(out, d.HeldEdge)
 		}
 	}
-	return out
+	// A review decides all outside clients of a port, so single ones are left to their commands.
+	return slices.DeleteFunc(out, func(e api.HeldEdge) bool { return len(e.Addresses) > 0 })
 }
 
 // futileNote describes the denials that are not listed.
 func futileNote(n int, words directory.Words) terminal.Text {
 	text := count.Of(n, "further denial went", "further denials went") + " to closed ports or ended " + words.Pod() + "s"
 	return terminal.Textf("%s; see: %s", text, terminal.Verbatim("bulkhead review --all"))
-}
-
-// breakRemedies returns the commands that keep a step from breaking an edge. It returns none for an edge that the
-// active policies allow, because a review decision applies only to connections that they deny.
-func (f *Facts) breakRemedies(e api.Edge, o *Options) []string {
-	e = byName(api.HeldEdge{Edge: e}).Edge
-	for _, known := range slices.Concat(f.Review.Held, f.Review.Alerted, f.Review.Denied) {
-		known = byName(known)
-		if SameEdge(known.Edge, e) && (known.Rule != "" || known.State == StateAccepted || f.Team) {
-			return f.decisions(known, o)
-		}
-	}
-	isAlerted := func(g api.Edge) bool { // the active policies deny it, and mode alert lets it pass
-		return SameEdge(byName(api.HeldEdge{Edge: g}).Edge, e) && g.Verdict == api.VerdictAlert
-	}
-	if !slices.ContainsFunc(f.Graph.Edges, isAlerted) {
-		return nil
-	}
-	return f.decisions(api.HeldEdge{Edge: e}, o)
 }

@@ -34,6 +34,7 @@ type Facts struct {
 	Workloads []api.Workload
 	Emergency bool
 	services  *directory.Directory      // those of projects, if any runs
+	gone      map[string]bool           // the services that Modes omits
 	unseen    map[string]unseenServices // by Compose project
 
 	unprotected []api.Unprotected // on the node that answers
@@ -139,7 +140,11 @@ func (f *Facts) LoadPolicies(ctx context.Context, c Source) (err error) {
 	if f.Modes, err = c.Modes(ctx); err != nil {
 		return err
 	}
-	f.Modes = slices.DeleteFunc(f.Modes, func(m api.ServiceMode) bool { return m.Life == string(directory.Gone) })
+	f.gone = map[string]bool{}
+	for _, m := range f.Modes {
+		f.gone[m.Service] = m.Life == string(directory.Gone)
+	}
+	f.Modes = slices.DeleteFunc(f.Modes, func(m api.ServiceMode) bool { return f.gone[m.Service] })
 	f.Emergency = slices.ContainsFunc(f.Modes, func(m api.ServiceMode) bool { return m.Source == api.ModeFromSwitch })
 	policies, err := c.Policies(ctx)
 	for _, p := range policies {
@@ -247,11 +252,8 @@ func Split(service string) (namespace, name string) {
 
 // lacksRules reports whether the policies of a service need the step [Update].
 func (f *Facts) lacksRules(service string) bool {
-	return f.lacksAccepted(service) || f.lacksUpstreams(service)
+	return f.lacksAccepted(service) || len(f.upstreamRules(service)) > 0
 }
-
-// lacksUpstreams reports whether a DNS server would lose an upstream if its container restarted with other resolvers.
-func (f *Facts) lacksUpstreams(service string) bool { return len(f.upstreamRules(service)) > 0 }
 
 // upstreamRules describes the rules that a DNS server lacks for its upstreams. No effect shows them, because they change no
 // verdict yet.

@@ -88,20 +88,17 @@ func (f *Facts) lookupObstacle(o *Options, row api.ServiceLookups, missing []api
 		return row.Open
 	case row.Problem != "":
 		return row.Problem
-	case len(missing) > 0 && !o.acceptsForLookups(RiskIncomplete, row.Service):
-		return fmt.Sprintf("the lookups on node %s are unknown: %s", missing[0].Node, missing[0].Reason)
+	case len(missing) > 0 && !accepts(o.Accept, RiskIncomplete, row.Service):
+		return fmt.Sprintf("the lookups on node %s are unknown: %s; to accept that risk, add --accept %s", missing[0].Node, missing[0].Reason, RiskIncomplete)
 	case !row.StartSeen:
-		remedy := "run it again"
+		remedy := "only its next run does"
 		if commands := f.Restart(row.Service, o.Kubernetes); len(commands) > 0 {
-			remedy = "restart it: " + commands[0]
+			remedy = "only a restart does, such as its next rollout; " + RestartCost + "; to restart it now: " + commands[0]
 		}
-		return "its lookups were not seen from its start; " + remedy + "; if that does not help, see: bulkhead doctor"
+		return "its lookups were not seen from its start, and clients cache addresses, so neither waiting nor --accept helps; " +
+			remedy + "; if that does not help, see: bulkhead doctor"
 	}
 	return ""
-}
-
-func (o *Options) acceptsForLookups(risk, service string) bool {
-	return slices.Contains(o.Accept, risk) || slices.Contains(o.Accept, risk+":"+service)
 }
 
 // ownSelector returns the selector of a service's own policy, or nil. A list that has it selects the same workloads,

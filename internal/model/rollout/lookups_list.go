@@ -36,7 +36,7 @@ func (r *Run) completeList(plan *Plan, row api.ServiceLookups, names []string, t
 	patterns := wildcard.For(ordered.Union(names, row.Requested), wildcard.Many)
 	if tried {
 		patterns = slices.DeleteFunc(patterns, func(pattern string) bool {
-			return r.Opts.acceptsForLookups(RiskBreaks, row.Service) || len(unmatched(row.Requested, pattern)) == len(row.Requested)
+			return accepts(r.Opts.Accept, RiskBreaks, row.Service) || len(unmatched(row.Requested, pattern)) == len(row.Requested)
 		})
 	}
 	q := r.Facts.listQuestion(row.Service, patterns)
@@ -73,7 +73,7 @@ func (r *Run) completeList(plan *Plan, row api.ServiceLookups, names []string, t
 		waitf("%v; %s, and give them as the answer to %s", err, wildcard.Remedy(all), r.Facts.question(q.ID))
 		return nil, false
 	}
-	if len(requested) == 0 || r.Opts.acceptsForLookups(RiskBreaks, row.Service) {
+	if len(requested) == 0 || accepts(r.Opts.Accept, RiskBreaks, row.Service) {
 		return names, true
 	}
 

@@ -1,18 +1,13 @@
 package rollout
 
 import (
-	"cmp"
 	"context"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-
 	"github.com/bulkhead-firewall/bulkhead/api"
-	"github.com/bulkhead-firewall/bulkhead/identity"
-	"github.com/bulkhead-firewall/bulkhead/internal/rules/policytext"
+	"github.com/bulkhead-firewall/bulkhead/internal/rules/permit"
 	"github.com/bulkhead-firewall/bulkhead/internal/servicegraph"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
@@ -48,9 +43,6 @@ func modeNamed(name string) policy.Mode {
 	return mode
 }
 
-// modeAfter is the mode that an action sets, if any.
-var modeAfter = map[Action]string{Try: alertMode, Enforce: enforceMode}
-
 // canCarry reports whether a service gets a mode if its policy carries that mode.
 func canCarry(m api.ServiceMode, mode string) bool {
 	return modeNamed(m.Mode) <= modeNamed(mode) && modeNamed(mode) <= modeNamed(m.MaxMode)
@@ -63,7 +55,7 @@ func (r *Run) byPolicy(m api.ServiceMode) bool {
 
 // checkMode blocks a service whose next mode the run cannot set.
 func (r *Run) checkMode(ctx context.Context, s *Service) {
-	mode, m := modeAfter[s.Next], r.Facts.ModeOf(s.Name)
+	mode, m := actions[s.Next].mode, r.Facts.ModeOf(s.Name)
 	namespace, name := Split(s.Name)
 	switch {
 	case mode == "":
@@ -77,25 +69,6 @@ func (r *Run) checkMode(ctx context.Context, s *Service) {
 			s.Block(nil, Blocker{Reason: reason, Commands: []string{r.WithFiles(namespace)}})
 		}
 	}
-}
-
-// blockFollowed blocks the services of a step whose modes would also enforce a service that it leaves out, and reports
-// whether it did. Such a service has no mode of its own, and follows its application or its former name.
-func (r *Run) blockFollowed(step *Step, services []*Service, p api.Preview) bool {
-	i := slices.IndexFunc(p.NewlyEnforced, func(name string) bool { return !slices.Contains(step.Services, name) })
-	if i < 0 || len(step.Change.Services) == 0 {
-		return false
-	}
-
-	follower := r.Facts.Words.Name(p.NewlyEnforced[i])
-	ownMode := command.Mode(follower, cmp.Or(r.Facts.ModeOf(p.NewlyEnforced[i]).Mode, alertMode))
-	for _, s := range services {
-		s.Block(nil, Blocker{
-			Reason:   "the step would also enforce " + follower + ", which has no mode of its own; protect it too, or give it one",
-			Commands: []string{ownMode.String()},
-		})
-	}
-	return true
 }
 
 // Managed explains why a live step must not set a mode of a Namespace, or returns "".
@@ -112,11 +85,8 @@ func (r *Run) Managed(ctx context.Context, label api.ModeLabel) string {
 
 // WithFiles returns the command that writes the steps of one namespace to files.
 func (r *Run) WithFiles(namespace string) string {
-	opts := *r.Opts
-	opts.Scope = command.Protect().In(namespace)
-	opts.Out = "policies"
-	other := *r
-	other.Opts = &opts
+	other := r.within(command.Protect().In(namespace))
+	other.Opts.Out = "policies"
 	return other.Command().String()
 }
 
@@ -125,21 +95,33 @@ func (r *Run) editable(ctx context.Context, key policy.Key) bool {
 }
 
 // carryModes moves the mode of a step into its policies. A service stays in Change.Services if a setting outranks them.
-func (r *Run) carryModes(ctx context.Context, step *Step, generated map[string][]Document) error {
+func (r *Run) carryModes(ctx context.Context, step *Step) error {
 	c := &step.Change
+
+	// A policy still selects the former names of its service, which are gone, and takes them along.
+	isOther := func(service string) bool { return !slices.Contains(step.Services, service) && !r.Facts.gone[service] }
+	step.expects = func(x api.Consequence) bool {
+		return x.Kind == enforces && len(c.Services) == 0 && r.Facts.gone[x.Service]
+	}
+
 	for _, service := range step.Services {
 		m := r.Facts.ModeOf(service)
 		if c.Mode == "" || !r.byPolicy(m) {
 			continue
 		}
 
-		docs := generated[service]
+		docs := step.generated[service]
 		docs = docs[:min(len(docs), 1)] // its companions select other pods
 		if len(docs) == 0 {
-			var err error
-			if docs, err = r.carriers(ctx, service, step.Services); err != nil {
+			var keys []policy.Key
+			for _, p := range r.Facts.Own(service) {
+				keys = append(keys, p.Key())
+			}
+			carriers, err := r.modeWriter(ctx).Carriers(service, keys, isOther)
+			if err != nil {
 				return err
 			}
+			docs = editedAll(carriers)
 		}
 		for _, d := range docs {
 			if err := c.carry(d, modeNamed(c.Mode)); err != nil {
@@ -156,85 +138,30 @@ func (r *Run) carryModes(ctx context.Context, step *Step, generated map[string][
 	return nil
 }
 
-// carriers returns the policies that can carry the mode of a service without affecting one outside the step. If it has
-// none that the run may edit, the result is a policy that has no other purpose.
-func (r *Run) carriers(ctx context.Context, service string, step []string) (docs []Document, err error) {
-	outside := func(other string) bool { return !slices.Contains(step, other) }
-	for _, p := range r.Facts.Own(service) {
-		if len(p.Types) > 0 && !slices.ContainsFunc(p.Selects, outside) && r.editable(ctx, p.Key()) {
-			docs = append(docs, unedited(p))
+func (r *Run) modeWriter(ctx context.Context) permit.Modes {
+	find := func(key policy.Key) *api.Policy {
+		if p := r.Facts.active(key); p != nil {
+			return &p.Policy
 		}
+		return nil
 	}
-	if len(docs) > 0 {
-		return docs, nil
-	}
-	d, err := r.modeDocument(ctx, service)
-	return []Document{d}, err
+	return permit.Modes{Find: find, Editable: func(key policy.Key) bool { return r.editable(ctx, key) }, NameOf: servicegraph.ObjectName}
 }
 
-// modeDocument returns the policy that has no other purpose than the mode of a service. It is new unless the run may edit one.
-func (r *Run) modeDocument(ctx context.Context, service string) (Document, error) {
-	separate := modePolicy(service)
-	for _, p := range r.Facts.Policies {
-		if p.Key() == separate.Key() && !p.Shadow() && r.editable(ctx, p.Key()) {
-			return unedited(p), nil
-		}
-	}
-	separate.Name = policytext.FreeName(separate.Key(), func(key policy.Key) bool { return r.Facts.active(key) != nil })
-	text, err := policy.MarshalShort(separate)
-	return Edited(api.PolicyText{PolicyName: api.PolicyName(separate.Key()), After: string(text)}), err
-}
-
-// keepModes moves the modes that the policies deleted by a step carry into policies that have no other purpose. Their
-// services would otherwise stop enforcing.
-func (r *Run) keepModes(ctx context.Context, step *Step) error {
-	modes := map[string]policy.Mode{}
-	for _, d := range step.Change.Docs {
-		if p := r.Facts.active(d.Key); p != nil && d.Deletes() {
-			for _, service := range slices.Concat(p.Selects, p.Stopped) {
-				modes[service] = max(modes[service], policytext.ModeOf(d.Edit.Before, d.Key))
-			}
-		}
-	}
-
-	for _, service := range slices.Sorted(maps.Keys(modes)) {
-		if modes[service] <= policy.Learn {
-			continue
-		}
-		d, err := r.modeDocument(ctx, service)
-		if err != nil {
-			return err
-		}
-		if err := step.Change.carry(d, modes[service]); err != nil {
-			return err
-		}
-	}
-	step.Policies = step.Change.text()
-	return nil
+// setEdits gives a step edits that may delete policies, together with those that keep their modes.
+func (r *Run) setEdits(ctx context.Context, step *Step, docs []Document) error {
+	kept, err := r.modeWriter(ctx).Keep(Change{Docs: docs}.Request().Edits)
+	step.SetChange(Change{Docs: slices.Concat(docs, editedAll(kept))})
+	return err
 }
 
 func unedited(p ActivePolicy) Document {
 	return Edited(api.PolicyText{PolicyName: api.PolicyName(p.Key()), Before: p.YAML, After: p.YAML})
 }
 
-// modePolicy returns a policy that selects a service, and neither allows nor denies anything.
-func modePolicy(service string) policy.Policy {
-	namespace, name := Split(service)
-	return policy.Policy{
-		Kind:      policy.KindPolicy,
-		Namespace: namespace,
-		Name:      "workload-mode." + servicegraph.ObjectName(name),
-		Comment:   []string{"Sets only the mode of this service. Other policies have its rules."},
-		Spec: policy.Spec{
-			PodSelector: metav1.LabelSelector{MatchLabels: map[string]string{identity.ServiceLabel: identity.LabelValue(name)}},
-			NoIsolation: true,
-		},
-	}
-}
-
 // carry adds or replaces a document, with at least a mode.
 func (c *Change) carry(d Document, mode policy.Mode) (err error) {
-	if d.Text, err = policytext.SetMode(d.Text, d.Key, max(mode, policytext.ModeOf(d.Text, d.Key))); err != nil {
+	if d.Text, err = permit.RaiseMode(d.Text, d.Key, mode); err != nil {
 		return err
 	}
 	if d.Edit != nil {

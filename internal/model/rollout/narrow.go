@@ -47,11 +47,11 @@ func (r *Run) planNarrowing(ctx context.Context, list []*wideness) (plan Plan, e
 		return plan, nil
 	}
 
-	step.SetChange(c)
 	if !c.Shadow {
-		err = r.finishNarrowing(ctx, &plan, step)
+		err = r.finishNarrowing(ctx, &plan, step, c.Docs)
 		return plan, err
 	}
+	step.SetChange(c)
 	plan.Steps = append(plan.Steps, step)
 	return plan, nil
 }

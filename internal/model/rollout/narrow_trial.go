@@ -138,8 +138,7 @@ func (r *Run) planNarrowed(ctx context.Context, t *narrowTrial, busy map[string]
 			step.Risks = append(step.Risks, shadow.Key().String()+" still isolates future "+r.Facts.Words.Pod()+"s, which lose these permissions too")
 		}
 	}
-	step.SetChange(Change{Docs: results[0].docs})
-	err = r.finishNarrowing(ctx, &plan, step)
+	err = r.finishNarrowing(ctx, &plan, step, results[0].docs)
 	return plan, err
 }
 
@@ -164,12 +163,12 @@ func (f *Facts) adoption(t *narrowTrial) (intent api.Rework, changed string) {
 
 // finishNarrowing adds the step that makes narrower policies active, unless a service is not ready or a connection needs a
 // decision.
-func (r *Run) finishNarrowing(ctx context.Context, plan *Plan, step *Step) error {
+func (r *Run) finishNarrowing(ctx context.Context, plan *Plan, step *Step, edits []Document) error {
 	step.Action = Narrow
-	if err := r.keepModes(ctx, step); err != nil {
+	if err := r.setEdits(ctx, step, edits); err != nil {
 		return err
 	}
-	p, err := r.Preview(ctx, step.Change.Request())
+	p, err := r.Preview(ctx, step)
 	if api.HasCode(err, api.Conflict) { // a file of the daemon defines one of the policies
 		remedy := "to try the narrower policies as shadows, omit --out"
 		if len(step.Shadows) > 0 {
@@ -183,20 +182,19 @@ func (r *Run) finishNarrowing(ctx context.Context, plan *Plan, step *Step) error
 		return err
 	}
 
-	// A call that the edits deny needs a decision in every mode.
-	for _, row := range p.Denies {
-		if !row.Already && !r.decidedAgainst(ctx, row.Edge) {
-			p.Breaks = append(p.Breaks, row)
-		}
+	held := r.judge(ctx, step, p)
+	waiting := len(held) > 0
+	if waiting && !slices.ContainsFunc(r.Report.Services, func(s *Service) bool { return len(held[s.Name]) > 0 }) {
+		plan.Add(r.Admit(ctx, step, p)) // no row of the report would show the reasons
 	}
-	waiting := false
+
 	for _, s := range r.Report.Services {
 		if !slices.Contains(step.Services, s.Name) {
 			continue
 		}
 		// Other steps of the service are planned already, and these blockers do not hold them back.
-		gate := Service{Name: s.Name}
-		for _, b := range r.narrowingBlockers(step, s.Name, p) {
+		gate := Service{Name: s.Name, Blockers: held[s.Name]}
+		for _, b := range r.unreadyToNarrow(s.Name) {
 			gate.Block(r.Opts.Accept, b)
 		}
 		s.Accepted = append(s.Accepted, gate.Accepted...)
@@ -207,8 +205,6 @@ func (r *Run) finishNarrowing(ctx context.Context, plan *Plan, step *Step) error
 		return nil
 	}
 
-	step.SetEffect(p)
-	step.Breaks = p.Breaks
 	step.Risks = append(step.Risks, r.risks(p, Promote)...)
 	for _, end := range p.Opened {
 		step.Risks = append(step.Risks, "no policy would isolate the "+end)
@@ -217,23 +213,14 @@ func (r *Run) finishNarrowing(ctx context.Context, plan *Plan, step *Step) error
 	return nil
 }
 
-// narrowingBlockers returns the reasons why the policies of a service cannot be narrowed yet.
-func (r *Run) narrowingBlockers(step *Step, service string, p api.Preview) (out []Blocker) {
-	for _, row := range p.Breaks {
-		if step.concerns(service, row.Edge) {
-			reason := "the step would break " + r.Facts.edgeText(row.Edge) + ": only the wider rules allow it"
-			out = append(out, Blocker{Risk: RiskBreaks, Reason: reason, Commands: r.shadowRemedies(row.Edge), Edge: row.Edge})
-		}
-	}
-	if len(p.Incomplete) > 0 {
-		out = append(out, incomplete(p))
-	}
+// unreadyToNarrow returns the reasons to believe that a service needs more of its wide rules than was seen.
+func (r *Run) unreadyToNarrow(service string) []Blocker {
 	if r.Facts.Team {
-		return out
+		return nil
 	}
 	m := r.Facts.ModeOf(service)
 	m.Service = service
-	return append(out, r.Facts.unready(m, r.Opts)...)
+	return r.Facts.unready(m, r.Opts)
 }
 
 // endangersOtherEngine reports whether another engine would see a NetworkPolicy lose its rules. It would then deny the

@@ -74,7 +74,7 @@ func (r *Run) IsSettled() bool {
 func (r *Run) IsBackground(note string) bool {
 	m := r.Report.messages[note]
 	isNew := slices.ContainsFunc(r.Report.Steps, func(s *Step) bool {
-		return (s.Action == Enforce || s.Action == Promote) && intersect(s.Services, m.services)
+		return s.Action.completes() && intersect(s.Services, m.services)
 	})
 	return m.standing && !isNew && !r.Opts.Details && r.Opts.Only == "" && !r.IsSettled()
 }

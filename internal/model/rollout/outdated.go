@@ -4,7 +4,6 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/policytext"
 	"github.com/bulkhead-firewall/bulkhead/policy"
@@ -56,10 +55,4 @@ func (r *Run) Outdated(step *Step, now *Facts) string {
 		}
 	}
 	return ""
-}
-
-// MayBreak reports whether the user was shown that a step denies a recorded connection.
-func (s *Step) MayBreak(e api.Edge) bool {
-	isUnused := !s.idleSince.IsZero() && !e.Last.After(s.idleSince)
-	return isUnused || slices.ContainsFunc(s.Breaks, func(shown api.PreviewRow) bool { return SameEdge(shown.Edge, e) })
 }

@@ -18,6 +18,25 @@ func Edited(e api.PolicyText) Document {
 	return Document{Key: policy.Key(e.PolicyName), Text: e.After, Edit: &e}
 }
 
+func editedAll(edits []api.PolicyText) (docs []Document) {
+	for _, e := range edits {
+		docs = append(docs, Edited(e))
+	}
+	return docs
+}
+
+// addNotes adds the notes of a patch. One about a decision without effect is a reason to wait.
+func (p *Plan) addNotes(patch *api.Patch) {
+	p.Commands = command.Merge(p.Commands, patch.Commands...)
+	for _, text := range patch.Notes {
+		if slices.Contains(patch.Pending, text) {
+			p.Waitf("", "%s", quote.Text(text))
+		} else {
+			p.Notef("%s", quote.Text(text))
+		}
+	}
+}
+
 // Deletes reports whether the document is an edit that deletes its policy.
 func (d Document) Deletes() bool { return d.Edit != nil && d.Edit.After == "" }
 
@@ -25,14 +44,8 @@ func (d Document) Deletes() bool { return d.Edit != nil && d.Edit.After == "" }
 // into a plan.
 func (r *Run) Patch(ctx context.Context, plan *Plan, intent api.PatchRequest) (docs []Document, p api.Patch, err error) {
 	p, err = r.Advisor.Patch(ctx, intent, r.Opts.Out)
-	plan.Commands = command.Merge(plan.Commands, p.Commands...)
-	for _, text := range p.Notes {
-		plan.Notef("%s", quote.Text(text))
-	}
-	for _, e := range p.Edits {
-		docs = append(docs, Edited(e))
-	}
-	if len(docs) > 0 {
+	plan.addNotes(&p)
+	if docs = editedAll(p.Edits); len(docs) > 0 {
 		docs[0].Effect = p.Effect
 	}
 	return docs, p, err
@@ -52,10 +65,7 @@ func (r *Run) rework(ctx context.Context, plan *Plan, dir string, intents ...api
 		return nil, nil
 	}
 	p, err := r.Advisor.Patch(ctx, api.PatchRequest{Reworks: intents}, dir)
-	plan.Commands = command.Merge(plan.Commands, p.Commands...)
-	for _, text := range p.Notes {
-		plan.Notef("%s", quote.Text(text))
-	}
+	plan.addNotes(&p)
 	edits := map[api.PolicyName]api.PolicyText{}
 	for _, e := range p.Edits {
 		edits[e.PolicyName] = e

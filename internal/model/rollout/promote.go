@@ -6,7 +6,6 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/reasons"
-	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 )
 
 // tried returns the shadows that are tried as the policies of a service.
@@ -58,13 +57,4 @@ func (r *Run) accepted(ctx context.Context, service string) ([]api.Addition, []a
 	own := p.Policies[0]
 	rules := slices.DeleteFunc(own.Rules, func(rule api.ProposedRule) bool { return rule.Basis != api.BasisAccepted })
 	return []api.Addition{{Service: service, YAML: own.YAML, Permissions: reasons.Keys(permissionsIn(own.YAML))}}, rules, nil
-}
-
-// shadowRemedies returns the commands that decide a connection which a shadow would deny.
-func (r *Run) shadowRemedies(e api.Edge) []string {
-	call := r.Facts.Call(e)
-	if r.Facts.Team {
-		return []string{command.Allow(call).Out(r.Opts.Out).String()}
-	}
-	return []string{command.Allow(call).Out(r.Opts.Out).String(), command.Deny(call).Out(r.Opts.Out).String()}
 }

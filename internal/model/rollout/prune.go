@@ -24,6 +24,17 @@ type pruning struct {
 	step    Step
 	causes  []string
 	missing []string // the namespaces that its permissions name, and that do not exist
+
+	idleSince time.Time // its unused permissions were not used after this time; zero if it has none
+}
+
+// expects reports whether a consequence is the purpose of the pruning. Only the claim that a permission is unused needs
+// the calls of all nodes.
+func (n *pruning) expects(c api.Consequence) bool {
+	if n.idleSince.IsZero() {
+		return c.Kind == incomplete
+	}
+	return c.Kind == breaks && !c.Call.Last.After(n.idleSince)
 }
 
 // PlanPruning returns the steps that remove the permissions of the run's services that were refused, are unused or name
@@ -103,7 +114,7 @@ func (n *pruning) add(now *Facts, p ActivePolicy, excess api.PolicyExcess, orpha
 			n.causes = append(n.causes, fmt.Sprintf("%s → %s %s was denied in review, but policy still allows it",
 				now.Words.End(c.Client), now.Words.End(c.Server), portOf(c.Protocol, c.Port)))
 		} else {
-			n.step.idleSince = ordered.Later(n.step.idleSince, *part.UnusedSince)
+			n.idleSince = ordered.Later(n.idleSince, *part.UnusedSince)
 			why = "unused since " + part.UnusedSince.Local().Format(time.DateTime)
 			n.causes = append(n.causes, "some rules are unused")
 			n.step.Risks = append(n.step.Risks, fmt.Sprintf("a call that is made less often than every %v will be denied", idle))
@@ -160,7 +171,7 @@ func (r *Run) finishPruning(ctx context.Context, plan *Plan, n *pruning) error {
 	step.State = Planned
 	step.Effect = results[0].effect
 	step.Risks = ordered.Union(step.Risks)
-	step.SetChange(Change{Docs: results[0].docs})
+	step.expects = n.expects
 	plan.Steps = append(plan.Steps, step)
-	return nil
+	return r.setEdits(ctx, step, results[0].docs)
 }

@@ -1,7 +1,6 @@
 package rollout
 
 import (
-	"cmp"
 	"context"
 	"slices"
 	"strings"
@@ -9,7 +8,6 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/proposal"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
-	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
 // decide asks the questions that the next steps depend on. A required question without an answer blocks its service.
@@ -40,7 +38,7 @@ func (r *Run) decideService(ctx context.Context, plan *Plan, s *Service) error {
 		}
 		s.Next = Revise
 	}
-	if s.Next == "" || s.Next == Update && r.Facts.lacksUpstreams(s.Name) {
+	if s.Next == "" || s.urgent {
 		return nil
 	}
 	required, err := r.raiseAll(ctx, plan, s.Name)
@@ -69,7 +67,7 @@ func (r *Run) decideRevision(ctx context.Context, plan *Plan, s *Service) error 
 		return err
 	}
 	for _, q := range questions {
-		if q.Open() && strings.HasPrefix(q.ID, proposal.Proxy+":") {
+		if q.Open() && proposal.ParseID(q.ID).Kind == proposal.Proxy {
 			r.raise(plan, q)
 		}
 	}
@@ -149,26 +147,9 @@ func (r *Run) decidedAgainst(ctx context.Context, e api.Edge) bool {
 	return slices.ContainsFunc(questions, func(q api.Question) bool { return denies(q) && slices.ContainsFunc(q.Evidence, samePort) })
 }
 
-// denies reports whether the answer to a question denies the connections that led to it.
+// denies reports whether the answer to a question denies the connections that led to it, or those outside
+// of some networks.
 func denies(q api.Question) bool {
-	return slices.ContainsFunc(q.Choices, func(c api.Choice) bool { return c.Name == q.Answer && c.Denies })
-}
-
-// Preview previews a change. The result omits the broken edges that the user has decided against.
-func (r *Run) Preview(ctx context.Context, request api.ApplyRequest) (api.Preview, error) {
-	if r.Opts.Out != "" { // an edited file will replace the active policy, whichever version it started from
-		edits := request.Edits
-		request.Edits = nil
-		for _, e := range edits {
-			if e.Before = cmp.Or(r.Facts.active(policy.Key(e.PolicyName)), &ActivePolicy{}).YAML; e.Before != e.After {
-				request.Edits = append(request.Edits, e)
-			}
-		}
-		if len(edits) > 0 && len(request.Edits)+len(request.Files)+len(request.Services) == 0 {
-			return api.Preview{}, nil
-		}
-	}
-	p, err := r.Advisor.Preview(ctx, request)
-	p.Breaks = slices.DeleteFunc(p.Breaks, func(row api.PreviewRow) bool { return r.decidedAgainst(ctx, row.Edge) })
-	return p, err
+	return proposal.Networks(q.Answer) != nil ||
+		slices.ContainsFunc(q.Choices, func(c api.Choice) bool { return c.Name == q.Answer && c.Denies })
 }

@@ -2,9 +2,12 @@
 //
 // It edits no rule: it states intents to the writer (patches.go), and each planner returns a [Plan].
 //
-// It changes nothing, and reads only through the interfaces that it is given. From the facts (facts.go), it derives the
-// stage and the blockers of every service (assess.go), lists the open denials (denials.go), raises the questions that
-// the evidence cannot decide (questions.go), and plans the next step of the services without blockers (steps.go).
+// It changes nothing, and reads only through the interfaces that it is given. A run is a pipeline:
+//
+//   - facts.go reads the facts;
+//   - assess.go derives the stage and the next action of each service, and questions.go asks what evidence cannot decide;
+//   - steps.go builds a step for each action, whose intent is a row of actions.go;
+//   - judge.go previews the step, and holds it back for any other consequence, which remedies.go turns into a blocker.
 //
 // It keeps no state between runs, so a rollout can be interrupted or mixed with other commands.
 package rollout
@@ -54,6 +57,8 @@ type Service struct {
 
 	Excess    int       `json:"excess,omitempty"`    // the number of its excess permissions
 	Narrowing []Blocker `json:"narrowing,omitempty"` // why its narrower policies remain shadows
+
+	urgent bool // its next step waits for no question
 }
 
 // Blocker is a reason why a service does not take its next step.
@@ -139,12 +144,16 @@ type Step struct {
 	Undo     string             `json:"undo,omitempty"`   // a command
 	Delete   string             `json:"delete,omitempty"` // the command that deletes the policies which the step has removed from files
 
+	Consequences []api.Consequence `json:"consequences,omitempty"` // each is intended or accepted
+
 	Change  Change           `json:"-"`
-	Breaks  []api.PreviewRow `json:"-"` // the edges that the step breaks; the user has accepted that risk
 	Shadows []api.PolicyName `json:"-"` // to delete with it
 
-	settles   []string  // the IDs of the questions about excess that it implements
-	idleSince time.Time // it may break the edges that were not used after this time
+	settles   []string                   // the IDs of the questions about excess that it implements
+	generated map[string][]Document      // the policies of each service
+	expects   func(api.Consequence) bool // what this step intends beyond its action; may be nil
+	admitted  bool                       // it was judged, and nothing holds it back
+	accepted  []api.Consequence          // as risks
 }
 
 // Taken reports whether the step has changed the active policies or modes.
@@ -171,7 +180,7 @@ func (s *Service) State() string {
 
 // Block records a blocker, unless it is a risk that is accepted for this or all services.
 func (s *Service) Block(accept []string, b Blocker) {
-	if b.Risk != "" && (slices.Contains(accept, b.Risk) || slices.Contains(accept, b.Risk+":"+s.Name)) {
+	if accepts(accept, b.Risk, s.Name) {
 		s.Accepted = append(s.Accepted, b)
 		return
 	}

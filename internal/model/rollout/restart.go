@@ -59,3 +59,6 @@ func (f *Facts) LateStarts(services []*Service) []terminal.Text {
 
 // IsRestart reports whether a restart clears a blocker.
 func IsRestart(b Blocker) bool { return b.Risk == RiskStart && len(b.Commands) > 0 }
+
+// RestartCost is what even a restart without downtime may take away.
+const RestartCost = "a restart ends open connections, and data outside volumes can be lost"

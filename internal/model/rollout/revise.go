@@ -9,6 +9,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/exposure"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/policytext"
+	"github.com/bulkhead-firewall/bulkhead/internal/rules/proposal"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/reasons"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -57,7 +58,10 @@ func (r *Run) answered(ctx context.Context, plan *Plan, s *Service) ([]Document,
 	var live, removed, added []reasons.Permission
 	for _, p := range r.Facts.revisable(s.Name) {
 		live = append(live, reasons.Allowed(p.parsed)...)
-		own := slices.DeleteFunc(without(reasons.Allowed(p.parsed), v.proposed), func(x reasons.Permission) bool { return !v.contradicts(x) })
+		why := reasons.Of(p.parsed)
+		own := slices.DeleteFunc(without(reasons.Allowed(p.parsed), v.proposed), func(x reasons.Permission) bool {
+			return !v.contradicts(x, why.Permission(x.Direction, x.Peer, x.Port))
+		})
 		if len(own) > 0 {
 			intent.Remove = append(intent.Remove, api.Removal{PolicyName: api.PolicyName(p.Key()), Service: s.Name, Permissions: reasons.Keys(own)})
 			removed = append(removed, own...)
@@ -91,13 +95,13 @@ func (r *Run) answered(ctx context.Context, plan *Plan, s *Service) ([]Document,
 }
 
 // contradicts reports whether an answer is about a permission that is not generated, and that is wide or admits outside
-// clients that the answer denies. Directions that the generated policy leaves open are ignored.
-func (v *revision) contradicts(x reasons.Permission) bool {
+// clients that the answer denies or an earlier one named. Directions that the generated policy leaves open are ignored.
+func (v *revision) contradicts(x reasons.Permission, why reasons.Reason) bool {
 	leftOpen := slices.ContainsFunc(v.generated.Rules, func(r api.ProposedRule) bool {
 		return r.Reason == api.ReasonOpen && r.Direction == x.Direction.String()
 	})
 	return slices.ContainsFunc(v.answered, func(q api.Question) bool {
-		return isAbout(q, x) && ((isBroad(x) && !leftOpen) || (isOutside(x.Peer) && denies(q)))
+		return isAbout(q, x) && ((isBroad(x) && !leftOpen) || (isOutside(x.Peer) && (denies(q) || why.Name == proposal.Published)))
 	})
 }
 
@@ -123,7 +127,7 @@ func (v *revision) reasons(added []reasons.Permission) []api.ProposedRule {
 
 // isOutside reports whether a peer names clients that are not workloads.
 func isOutside(p *policy.Peer) bool {
-	return p != nil && (p.Kind() == policy.PeerIPBlock || p.Kind() == policy.PeerNetwork || p.Kind() == policy.PeerNodes)
+	return p != nil && (p.Kind() == policy.PeerIPBlock || p.Kind() == policy.PeerNetwork || p.Kind() == policy.PeerNodes || p.AddressGroup != "")
 }
 
 // isAbout reports whether a permission has the direction and the port of a question or of its evidence.
@@ -142,14 +146,14 @@ func isAbout(q api.Question, x reasons.Permission) bool {
 
 // namedPorts returns the ports that the ID of a question stands for. A port without traffic has no evidence.
 func namedPorts(q api.Question) []api.Connection {
-	kind, port, _ := strings.Cut(q.ID, ":"+q.Service+":")
-	protocol, digits, _ := strings.Cut(port, "/")
+	subject := proposal.ParseID(q.ID)
+	protocol, digits, _ := strings.Cut(subject.Detail, "/")
 	number, err := strconv.ParseUint(digits, 10, 16)
 	if err != nil {
 		return nil
 	}
 	out := []api.Connection{{Protocol: protocol, Port: uint16(number)}}
-	if kind == "shared" && port == "UDP/53" { // a resolver
+	if subject.Kind == "shared" && subject.Detail == "UDP/53" { // a resolver
 		out = append(out, api.Connection{Protocol: "TCP", Port: uint16(number)})
 	}
 	return out

@@ -87,6 +87,7 @@ func (r *Run) Plan(ctx context.Context) error {
 		}
 		r.Report.Add(plan)
 	}
+	r.noteSideEffects(ctx)
 	r.noteSystemNamespace()
 	return nil
 }
@@ -125,17 +126,9 @@ func (r *Run) Advance(step *Step) {
 
 // Advance sets the stage, the next action and the mode that a service has after one of its steps.
 func (s *Service) Advance(step *Step) {
-	switch step.Action {
-	case Try:
-		s.Stage = Alert
-		s.Next = Enforce
-	case TryShadow:
-		s.Stage = Shadow
-		s.Next = Promote
-	case Enforce, Promote:
-		s.Stage = Enforced
-		s.Next = ""
-	case Update, Revise:
+	if a := actions[step.Action]; a.stage != "" {
+		s.Stage, s.Next = a.stage, a.next
+	} else if step.Action == Update || step.Action == Revise {
 		s.Next = nextAfterEdit[s.Stage]
 	}
 	if slices.Contains(step.Change.Services, s.Name) || slices.Contains(step.Change.Raised, s.Name) {
@@ -148,7 +141,6 @@ var nextAfterEdit = map[Stage]Action{Learning: Try, Alert: Enforce}
 
 // Conclude sets whether the run is done, and the command that continues.
 func (r *Run) Conclude() {
-	r.checkClosedPorts()
 	r.accountForAnswers()
 
 	planned := slices.ContainsFunc(r.Report.Steps, func(s *Step) bool {

@@ -2,11 +2,10 @@ package rollout
 
 import (
 	"context"
-	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/impact"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -77,8 +76,10 @@ func (r *Run) documents(ctx context.Context, plan *Plan) (docs map[string][]Docu
 	var owners []*Service
 	rules := map[string][]api.ProposedRule{}
 	for _, s := range r.Report.Services {
+		r.checkMode(ctx, s)
+
 		var intent api.Rework
-		switch r.checkMode(ctx, s); {
+		switch {
 		case s.Next == "" || r.Facts.onlySetsMode(s.Name, s.Next):
 		case s.Next == Revise && len(r.Facts.Own(s.Name)) > 0:
 			docs[s.Name], err = r.answered(ctx, plan, s)
@@ -156,41 +157,33 @@ func (r *Run) planStep(ctx context.Context, plan *Plan, action Action, docs map[
 		if len(services) == 0 {
 			return nil
 		}
-		if r.blockTwins(step, services, docs) {
-			continue
-		}
-		if err := r.carryModes(ctx, step, docs); err != nil {
+		if err := r.carryModes(ctx, step); err != nil {
 			return err
 		}
-		p, err := r.Preview(ctx, step.Change.Request())
+		p, err := r.Preview(ctx, step)
 		if err != nil {
 			return err
 		}
-		enforces := action == Enforce || action == Promote || action == Revise
-		blocked := r.blockHarmed(step, services, p, enforces)
-		if blocked || action == Enforce && r.blockFollowed(step, services, p) {
-			continue // plan the step again without the blocked services
+
+		held := r.judge(ctx, step, p)
+		if len(held) == 0 {
+			step.Risks = append(step.Risks, r.risks(p, action)...)
+			plan.Steps = append(plan.Steps, step)
+			return nil
 		}
-		step.SetEffect(p)
-		step.Breaks = p.Breaks
-		step.Risks = r.risks(p, action)
-		plan.Steps = append(plan.Steps, step)
-		return nil
+		for _, s := range services {
+			for _, b := range held[s.Name] {
+				s.Block(nil, b)
+			}
+		}
 	}
 }
 
 // newStep returns the step for an action, and the services that are ready for it. docs has their policies by name.
 func (r *Run) newStep(plan *Plan, action Action, docs map[string][]Document) (*Step, []*Service) {
-	step := &Step{Action: action, State: Planned}
-	var c Change
-	switch action {
-	case Try:
-		c.Mode = alertMode
-	case TryShadow:
-		c.Shadow = true
-	case Enforce:
-		c.Mode = enforceMode
-	}
+	step := &Step{Action: action, State: Planned, generated: docs}
+	c := Change{Mode: actions[action].mode, Shadow: actions[action].shadows}
+
 	var services []*Service
 	for _, s := range r.Report.Services {
 		if s.Next != action {
@@ -238,49 +231,12 @@ func (s *Step) SetChange(c Change) {
 	s.Policies = c.text()
 }
 
-// SetEffect gives a step the effect of its preview.
-func (s *Step) SetEffect(p api.Preview) {
+// SetPreview gives a step the effect and the consequences of its preview.
+func (s *Step) SetPreview(p api.Preview) {
+	s.Consequences = impact.Consequences(p)
 	if p.Effect != nil {
 		s.Effect = *p.Effect
 	}
-}
-
-// concerns reports whether an edge that the step breaks holds back one of its services. A policy can select more services
-// than the one that it was generated for, and so break an edge that touches none of them. Such an edge holds back all.
-func (s *Step) concerns(service string, e api.Edge) bool {
-	return touches(e, service) || !slices.ContainsFunc(s.Services, func(other string) bool { return touches(e, other) })
-}
-
-func incomplete(p api.Preview) Blocker {
-	return Blocker{Risk: RiskIncomplete, Reason: "the preview is incomplete: " + strings.Join(p.Incomplete, "; ")}
-}
-
-// blockHarmed blocks the services at the ends of the edges that a preview breaks, and all of them if a step that
-// enforces has an incomplete preview. It reports whether it blocked any.
-func (r *Run) blockHarmed(step *Step, services []*Service, p api.Preview, enforces bool) (blocked bool) {
-	for _, s := range services {
-		// Forget the risks that were accepted for an earlier preview.
-		s.Accepted = slices.DeleteFunc(s.Accepted, func(b Blocker) bool { return b.Risk == RiskBreaks || b.Risk == RiskIncomplete })
-		for _, row := range p.Breaks {
-			if step.concerns(s.Name, row.Edge) {
-				remedies := r.Facts.breakRemedies(row.Edge, r.Opts)
-				if s.Stage == Shadow && remedies == nil {
-					remedies = r.shadowRemedies(row.Edge)
-				}
-				s.Block(r.Opts.Accept, Blocker{
-					Risk:     RiskBreaks,
-					Reason:   fmt.Sprintf("the step would break %s: %s", r.Facts.edgeText(row.Edge), row.Reason),
-					Commands: remedies,
-					Edge:     row.Edge,
-				})
-			}
-		}
-		if enforces && len(p.Incomplete) > 0 {
-			s.Block(r.Opts.Accept, incomplete(p))
-		}
-		blocked = blocked || s.Next == "" // block clears Next unless the risk is accepted
-	}
-	return blocked
 }
 
 // risks returns the warnings to show before a step, in addition to the risks that were accepted.
@@ -288,7 +244,7 @@ func (r *Run) risks(p api.Preview, action Action) []string {
 	if action == Revise {
 		return []string{"the edit applies at once, in the present mode of each service"}
 	}
-	if action != Enforce && action != Promote && action != Close {
+	if !action.completes() && action != Close {
 		return nil
 	}
 	r.verbatim = slices.Concat(r.verbatim, p.Risks, p.Warnings)

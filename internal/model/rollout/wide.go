@@ -227,6 +227,7 @@ func (r *Run) planKeep(ctx context.Context, list []*wideness) (plan Plan, err er
 		return plan, nil
 	}
 	step := &Step{Action: Revise, State: Planned}
+	step.expects = func(c api.Consequence) bool { return c.Kind == incomplete } // it changes no rule
 	var intent api.Rework
 	for _, w := range list {
 		answer := api.Answer{Service: w.services[0], Question: w.ID, Choice: exposure.Keep}

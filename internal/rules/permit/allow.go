@@ -90,6 +90,10 @@ func (w *Writer) allow(s *side, c Call) error {
 		}
 	}
 
+	if explicit {
+		w.unpin(s)
+	}
+
 	allowing, denying := w.rulings(s, w.setOf(s))
 	rules := slices.DeleteFunc(slices.Clone(denying), isDefault)
 	switch {

@@ -81,6 +81,8 @@ type Call struct {
 	Explicit bool
 	// Ahead means that an end gets its rule even while no policy isolates it, so that its first policy keeps the call.
 	Ahead bool
+	// Pin means that a denial leaves a Deny rule, even if the lack of an Allow rule would do for now.
+	Pin bool
 	// Own means that an end gets its rule although something else allows the call, because that may end.
 	Own bool
 }

@@ -22,7 +22,7 @@ var ErrWideRule = errors.New("allows more than this call, and a Deny rule cannot
 // Deny takes the permission for the calls away at both ends. It removes the parts of rules that allow nothing else. Where
 // a wider rule remains, or no end is isolated, it adds a Deny rule in a separate policy. An answer goes with its rule.
 func (w *Writer) Deny(calls ...Call) error {
-	return w.each(calls, func(_ Call, sides []*side) error {
+	return w.each(calls, func(c Call, sides []*side) error {
 		var obstacles []error
 		for _, s := range sides {
 			s.stopping = true
@@ -50,6 +50,9 @@ func (w *Writer) Deny(calls ...Call) error {
 
 		if err := w.stop(sides, ""); err != nil {
 			return err
+		}
+		if c.Pin {
+			w.pin(sides)
 		}
 		for _, err := range obstacles {
 			if err != nil {

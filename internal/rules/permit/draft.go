@@ -18,6 +18,7 @@ type draft struct {
 	edits    []*version // in the order of their first edit
 	result   func() *policy.Set
 	notes    []string
+	pending  []string // see [Writer.Pending]
 	commands []string // that the notes suggest
 }
 

@@ -74,7 +74,8 @@ func (r *rework) add(a api.Addition) error {
 	return err
 }
 
-// checkAdded records added rules. It returns an error if a Deny rule defeats one that implements an answer.
+// checkAdded records added rules. It returns an error if a Deny rule defeats one that implements an answer. One that
+// [Writer.Deny] has written stays, and does not hold up the other rules.
 func (r *rework) checkAdded(s *side, rules []policy.Rule, table reasons.Table) error {
 	for _, part := range policytext.Parts(rules...) {
 		x := reasons.Split(s.direction, part)[0]
@@ -86,8 +87,13 @@ func (r *rework) checkAdded(s *side, rules []policy.Rule, table reasons.Table) e
 		if err := r.prepare(answered); err != nil {
 			return err
 		}
-		if allowing, denying := r.rulings(answered, r.setOf(answered)); len(allowing) == 0 && len(denying) > 0 && !isDefault(denying[0]) {
+		switch allowing, denying := r.rulings(answered, r.setOf(answered)); {
+		case len(allowing) > 0 || len(denying) == 0 || isDefault(denying[0]):
+		case !isSeparate(denying[0].Policy):
 			return deniedBy(denying[0])
+		default:
+			key := denying[0].Policy.Key()
+			r.pendingf("your denial in %s stays, so the answer for the %s has no effect on %s; to lift it, allow that call", key, s, answered.other)
 		}
 	}
 	return nil

@@ -134,7 +134,7 @@ func (w *Writer) DenyLookup(client *identity.Workload, pattern string) error {
 			}
 		}
 		if rule := w.result().At(w.Now).Lookups(client).Suspended; rule != "" {
-			w.notef("the lookup still passes until rule %s expires", rule)
+			w.pendingf("the lookup still passes until rule %s expires", rule)
 		}
 		if w.Enforces != nil && !w.Enforces(client) {
 			w.notef("%s is not in mode enforce, so the lookup still passes; to enforce it: %s",

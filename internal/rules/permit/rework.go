@@ -2,7 +2,6 @@ package permit
 
 import (
 	"fmt"
-	"time"
 
 	"k8s.io/apimachinery/pkg/labels"
 
@@ -177,10 +176,7 @@ func MayBePointless(p *policy.Policy) bool {
 // tidy deletes a policy that may be pointless, if that changes no permission of any pod.
 func (r *rework) tidy(name api.PolicyName) error {
 	p := r.find(policy.Key(name))
-	if p == nil || !MayBePointless(p) {
-		return nil
-	}
-	for range r.changes(time.Time{}, r.withVersion(&version{key: p.Key()}), r.universe.Selected(p)) {
+	if p == nil || !MayBePointless(p) || !r.changesNothing(r.withVersion(&version{key: p.Key()}), p) {
 		return nil
 	}
 	return r.delete(name)

@@ -109,6 +109,14 @@ func (w *Writer) notef(format string, args ...any) {
 	}
 }
 
+// Pending returns the notes that say why an intent, although it is written, does not decide its call yet.
+func (w *Writer) Pending() []string { return w.pending }
+
+func (w *Writer) pendingf(format string, args ...any) {
+	w.notef(format, args...)
+	w.pending = append(slices.Clip(w.pending), fmt.Sprintf(format, args...))
+}
+
 // atomically runs an intent, and discards its edits if it fails.
 func (w *Writer) atomically(intent func() error) error {
 	saved := w.draft

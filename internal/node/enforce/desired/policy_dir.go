@@ -67,7 +67,7 @@ func (st *State) usePolicyFiles(files policyFiles) error {
 	if p.Change.Generation == nil && maps.EqualFunc(p.Change.Files, st.fileTexts(st.policyFiles), bytes.Equal) {
 		return nil // a file that was refused is still refused
 	}
-	warnings, _ := impact.Unisolated(&p.Plan)
+	warnings, _ := impact.OpeningWarnings(impact.OfServices(&p.Plan, ""), p.Base().View)
 	for _, text := range warnings {
 		st.log.Warn("policyDir opens a service", "reason", text)
 	}

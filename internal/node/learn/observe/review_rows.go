@@ -8,6 +8,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/apirow"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/impact"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/resolve"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/policy"
@@ -30,6 +31,11 @@ func (ob *Observer) reviewRow(ev *Evidence, e *flow.Edge) api.HeldEdge {
 	}
 	row := api.HeldEdge{Edge: apirow.Edge(e), Reason: e.Held}
 	decision, known := ob.lastingDecision(ev.View, e)
+	if known && impact.HasClientAddresses(e) {
+		if decision, row.Addresses, known = ob.decideOutsideClients(ev.View, e); !known && !decided {
+			return api.HeldEdge{} // the user has denied each of them
+		}
+	}
 	row.DeniedBy = deniedBy(e, decision, known)
 	row.Rule = denyRule(decision)
 	if e.Passed() > 0 {
@@ -169,6 +175,17 @@ func (ob *Observer) isFutile(ev *Evidence, e *flow.Edge) bool {
 // among the workloads of its ends, and false if an end is unknown.
 func (ob *Observer) lastingDecision(view *identity.View, e *flow.Edge) (d policy.Decision, known bool) {
 	return decideEdge(ob.desired.Snapshot().At(view).WithoutQuarantines().Lasting(), e)
+}
+
+// decideOutsideClients is like lastingDecision, without the addresses that a user has denied. denied is the value of
+// [api.HeldEdge.Addresses].
+func (ob *Observer) decideOutsideClients(view *identity.View, e *flow.Edge) (d policy.Decision, denied []string, known bool) {
+	s := ob.desired.Snapshot().At(view).WithoutQuarantines().Lasting()
+	world, seen := s.World(), resolve.SeenEdge(view, e)
+	world.Outcome = nil // regardless of modes
+	seen.Clients = impact.WithoutBanned(s.Policies.Set, &seen)
+	d, _, known = world.Strictest(&seen)
+	return d, impact.DeniedClients(&world, seen), known
 }
 
 func decideEdge(s *state.State, e *flow.Edge) (d policy.Decision, known bool) {

@@ -12,6 +12,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/directory"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/apirow"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/impact"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/resolve"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/dataplane/lookups"
@@ -73,13 +74,15 @@ func (q *Service) Lookups(ctx context.Context) (api.Lookups, error) {
 	lasting := effect.Lasting(current.Policies.Set)
 	universe := effect.NewUniverse(current.View, lasting)
 
+	blocked := impact.BlockedNames(current, q.Observer.Edges())
 	out := api.Lookups{Services: []api.ServiceLookups{}, Missing: missing}
 	for _, service := range slices.Sorted(maps.Keys(members)) {
 		w := members[service][0]
 		row := lookupRow(current, w, nodes)
 		row.Ruled, row.Open = namedEgress(universe, lasting, w)
 		row.Names = sortedWithout(row.Names, func(name string) bool {
-			return slices.ContainsFunc(row.Ruled, func(pattern string) bool { return policy.MatchesName(pattern, name) })
+			return blocked[impact.CalledName{Client: w.Service, Name: name}] ||
+				slices.ContainsFunc(row.Ruled, func(pattern string) bool { return policy.MatchesName(pattern, name) })
 		})
 		for _, member := range members[service] {
 			if _, answered := nodes[member.Node]; !answered && !member.Local && member.Node != "" && len(member.Addrs) > 0 {

@@ -5,6 +5,7 @@ import (
 	"sync"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/change"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/impact"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/sequence"
@@ -49,7 +50,15 @@ func (q *Service) Survey(ctx context.Context) *impact.Evidence {
 	running.Go(func() { table, _ = q.Protection.All(ctx) }) // ev.Gaps reports the nodes that do not answer
 	ev := q.Observer.Evidence(ctx)
 	running.Wait()
+
+	var refused []flow.Edge
+	for i := range ev.Edges {
+		if ev.Edges[i].Refused() {
+			refused = append(refused, ev.Edges[i])
+		}
+	}
 	return &impact.Evidence{
+		Refused:     refused,
 		Unseen:      ev.Unseen,
 		Gaps:        ev.Gaps,
 		Unread:      ev.Unread,

@@ -1,0 +1,63 @@
+package rollout
+
+import (
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/impact"
+)
+
+// definition is what an action does to its services, and what it may cause.
+type definition struct {
+	intends impact.Kinds // any other consequence holds its step back
+
+	mode    string // that it sets, if any
+	shadows bool   // it writes or deletes only shadows
+	stage   Stage  // that it leads to, if it changes that
+	next    Action // that follows in that stage
+}
+
+// Short names for the table.
+const (
+	breaks           = api.ConsequenceBreaks
+	liftsDenial      = api.ConsequenceLiftsDenial
+	incomplete       = api.ConsequenceIncomplete
+	enforces         = api.ConsequenceEnforces
+	endsEnforcement  = api.ConsequenceEndsEnforcement
+	isolates         = api.ConsequenceIsolates
+	endsIsolation    = api.ConsequenceEndsIsolation
+	restrictsLookups = api.ConsequenceRestrictsLookups
+
+	own, latent, anywhere = impact.Own, impact.Latent, impact.Anywhere
+
+	// A generated selector matches a stopped service only if that is a former name of its own.
+	selected = impact.Own | impact.Stopped
+)
+
+// actions defines every action. One that blocks nothing may have an incomplete preview. One that carries out an answer or
+// a trial may lift a denial, which its step then names. A latent break needs its decision when its service is enforced.
+var actions = map[Action]definition{
+	Update: {intends: impact.Kinds{incomplete: anywhere, liftsDenial: anywhere}},
+	Revise: {intends: impact.Kinds{isolates: selected, breaks: latent, liftsDenial: anywhere}},
+	Try: {
+		intends: impact.Kinds{isolates: selected, endsEnforcement: own, breaks: latent, incomplete: anywhere, liftsDenial: anywhere},
+		mode:    alertMode, stage: Alert, next: Enforce,
+	},
+	TryShadow: {intends: impact.Kinds{incomplete: anywhere}, shadows: true, stage: Shadow, next: Promote},
+	Enforce:   {intends: impact.Kinds{enforces: own}, mode: enforceMode, stage: Enforced},
+	Promote:   {intends: impact.Kinds{isolates: selected, breaks: latent, liftsDenial: anywhere}, stage: Enforced},
+	Close:     {intends: impact.Kinds{enforces: anywhere, isolates: anywhere, breaks: latent}}, // its policy selects only its scope
+	Routes:    {intends: impact.Kinds{incomplete: anywhere}},
+	Prune:     {intends: impact.Kinds{}},
+
+	TryNarrow: {intends: impact.Kinds{incomplete: anywhere}, shadows: true},
+	Narrow:    {intends: impact.Kinds{isolates: selected, endsIsolation: selected, liftsDenial: anywhere}},
+	Discard:   {intends: impact.Kinds{incomplete: anywhere}, shadows: true},
+
+	TryLookups:      {intends: impact.Kinds{incomplete: anywhere}, shadows: true},
+	RestrictLookups: {intends: impact.Kinds{restrictsLookups: selected}},
+
+	StartTrial: {intends: impact.Kinds{incomplete: anywhere, liftsDenial: anywhere}},
+	EndTrial:   {intends: impact.Kinds{incomplete: anywhere}},
+}
+
+// completes reports whether an action takes its services to the stage [Enforced].
+func (a Action) completes() bool { return actions[a].stage == Enforced }

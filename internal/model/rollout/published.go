@@ -1,0 +1,107 @@
+package rollout
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/rules/proposal"
+	"github.com/bulkhead-firewall/bulkhead/internal/rules/reasons"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// The choices about a published port that decide on all outside clients.
+const (
+	outsideChoice = "outside"
+	nobodyChoice  = "nobody"
+)
+
+// CheckPublishedPorts gives a reason for each recorded answer about a published port that another rule defeats. now has
+// the policies after the steps of the run.
+func (r *Run) CheckPublishedPorts(ctx context.Context, now *Facts) error {
+	for _, id := range slices.Sorted(maps.Keys(r.Opts.Answers)) {
+		subject, choice := proposal.ParseID(id), r.Opts.Answers[id]
+		if subject.Kind != proposal.Published || r.pendingAnswers()[id] != "" {
+			continue
+		}
+		q := api.Question{ID: id, Service: subject.Service, Direction: policy.Ingress.String()}
+		if choice != outsideChoice && r.waitsForNarrowing(q) {
+			continue
+		}
+		if now.answers[id] == choice && (choice == outsideChoice || choice == nobodyChoice) {
+			if err := r.checkVerdict(ctx, now, q, choice == nobodyChoice); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// waitsForNarrowing gives a reason for each wide rule that admits outside clients to the port of a question.
+func (r *Run) waitsForNarrowing(q api.Question) (waits bool) {
+	for _, x := range r.exposure.Policies {
+		p := r.Facts.active(policy.Key(x.PolicyName))
+		for i, permission := range permissionsOf(x) {
+			if p != nil && slices.Contains(p.Selects, q.Service) && x.Parts[i].Wide && admitsOutside(q, permission) {
+				waits = true
+				r.Report.Waitf(q.ID, "the answer to %s waits until %s is narrowed, which still allows %s",
+					r.Facts.question(q.ID), p.Key(), quote.Text(x.Parts[i].Text))
+			}
+		}
+	}
+	return waits
+}
+
+func admitsOutside(q api.Question, x reasons.Permission) bool {
+	return (x.Peer == nil || isOutside(x.Peer)) && isAbout(q, x)
+}
+
+// checkVerdict asks the writer to allow or deny the port of a question to the world. If that would change a verdict, the
+// answer has not had its effect, and the same command is the remedy.
+func (r *Run) checkVerdict(ctx context.Context, now *Facts, q api.Question, deny bool) error {
+	for _, c := range namedPorts(q) {
+		c.Client, c.Server = policy.NetworkWorld, q.Service
+		p, err := r.Advisor.Patch(ctx, api.PatchRequest{Deny: deny, Calls: []api.Call{{Connection: c}}}, "")
+		if err != nil && !api.HasCode(err, api.NotFound) { // the answer may be for a service that is gone
+			return err
+		}
+
+		call := r.Facts.Call(api.Edge{Client: c.Client, Server: c.Server, Protocol: c.Protocol, Port: c.Port})
+		remedy := command.Allow(call)
+		if deny {
+			remedy = command.Deny(call)
+		}
+		switch {
+		case len(p.Obstacles) > 0:
+			r.Report.Waitf(q.ID, "the answer to %s has no effect yet: %s", r.Facts.question(q.ID), quote.Text(p.Obstacles[0]))
+		case slices.ContainsFunc(p.Effect.Changes, func(x api.PermissionChange) bool { return !x.Temporary }):
+			r.Report.Waitf(q.ID, "the answer to %s has no effect yet, because %s; to change that: %s",
+				r.Facts.question(q.ID), now.opposing(q, deny), remedy.Out(r.Opts.Out))
+		}
+	}
+	return nil
+}
+
+// opposing names the rules that admit outside clients to the port of a question, or else those that deny them.
+func (f *Facts) opposing(q api.Question, admitting bool) string {
+	var rules []string
+	for _, p := range f.selecting(q.Service, func(p ActivePolicy) bool { return p.parsed != nil && !p.Shadow() }) {
+		for i, rule := range p.parsed.Rules(policy.Ingress) {
+			matches := slices.ContainsFunc(reasons.Split(policy.Ingress, rule), func(x reasons.Permission) bool { return admitsOutside(q, x) })
+			if matches && (rule.Action == policy.ActionAllow) == admitting {
+				rules = append(rules, fmt.Sprintf("%s ingress[%d]", p.Key(), i))
+			}
+		}
+	}
+	switch {
+	case len(rules) > 0:
+		return "of " + List(rules)
+	case admitting:
+		return "no policy isolates its ingress"
+	}
+	return "its rule was removed"
+}

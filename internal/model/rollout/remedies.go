@@ -1,0 +1,150 @@
+package rollout
+
+import (
+	"cmp"
+	"context"
+	"net/netip"
+	"slices"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/impact"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// blockerFor returns the reason and the remedies for a consequence that holds back a service of a step.
+func (r *Run) blockerFor(step *Step, service string, c api.Consequence) Blocker {
+	f := r.Facts
+	other, would := f.Words.Name(c.Service), impact.Describe(c, f.Words.End)
+	b := Blocker{Reason: "the step would also " + would}
+
+	switch c.Kind {
+	case breaks:
+		if step.Action == Narrow {
+			c.Cause = "only the wider rules allow it"
+		}
+		return Blocker{Risk: RiskBreaks, Reason: "the step would " + would + ": " + c.Cause, Commands: r.breakRemedies(step, *c.Call), Edge: *c.Call}
+	case incomplete:
+		return Blocker{Risk: RiskIncomplete, Reason: "the preview is incomplete: " + c.Cause}
+	case liftsDenial:
+		b.Commands = []string{command.Allow(f.Call(*c.Call)).Out(r.Opts.Out).String()}
+	case enforces:
+		b.Reason += ", which has no mode of its own; protect it too, or give it one"
+		b.Commands = []string{command.Mode(other, cmp.Or(f.ModeOf(c.Service).Mode, alertMode)).String()}
+	case endsEnforcement:
+		b.Reason += ", which has no mode of its own; give it one"
+		b.Commands = []string{command.Mode(other, enforceMode).String()}
+	case isolates, restrictsLookups:
+		b.Reason = "its policy would also " + would + ", which has its labels; protect that one too"
+		if b.IfGone = f.isStopped(service); b.IfGone {
+			b.Commands = []string{command.ForgetFlows(f.Words.Name(service)).String()}
+		} else if !r.Opts.Selects(c.Service) {
+			b.Commands = []string{r.within(command.Protect(f.Words.Name(service), other)).repeating(step).String()}
+		}
+	case endsIsolation, api.ConsequenceOpensLookups:
+		b.Reason += ", because it deletes " + c.Cause + "; answer " + narrowChoice + " instead, which keeps that policy"
+	}
+	return b
+}
+
+// breakRemedies returns the commands that keep a step from breaking a call.
+func (r *Run) breakRemedies(step *Step, e api.Edge) []string {
+	f := r.Facts
+	e = byName(api.HeldEdge{Edge: e}).Edge
+	for _, known := range slices.Concat(f.Review.Held, f.Review.Alerted, f.Review.Denied) {
+		known = byName(known)
+		if step.Action != Narrow && SameEdge(known.Edge, e) && (known.Rule != "" || known.State == StateAccepted || f.Team) {
+			return f.decisions(known, r.Opts)
+		}
+	}
+
+	allow, deny := command.Allow(f.Call(e)).Out(r.Opts.Out).String(), command.Deny(f.Call(e)).Out(r.Opts.Out).String()
+	switch {
+	case step.Action == Revise || step.Action == Prune: // the rule that it removes allows the call, so "allow" adds none
+		return nil
+	case f.Team: // it cannot record a refusal
+		return []string{allow}
+	}
+	return []string{allow, deny}
+}
+
+// repeating returns the command that plans a step again.
+func (r *Run) repeating(step *Step) command.Command {
+	switch step.Action {
+	case Prune:
+		return r.PruneCommand().Option("--accept", r.acceptValue())
+	case RestrictLookups:
+		return r.Command().Flag("--lookups")
+	case Close:
+		return r.Command().Flag("--close")
+	}
+	return r.Command()
+}
+
+// within returns a copy of the run whose commands have another scope.
+func (r *Run) within(scope command.Command) *Run {
+	opts, other := *r.Opts, *r
+	opts.Scope, other.Opts = scope, &opts
+	return &other
+}
+
+// noteSideEffects adds to each printed denial the other calls that it would stop. An address may have several names, and
+// the world has every address.
+func (r *Run) noteSideEffects(ctx context.Context) {
+	known := map[string]string{}
+	warning := func(e api.Edge, commands []string) string {
+		deny := command.Deny(r.Facts.Call(e)).Out(r.Opts.Out).String()
+		if _, done := known[deny]; !done && slices.Contains(commands, deny) {
+			known[deny] = r.sideEffects(ctx, byName(api.HeldEdge{Edge: e}).Edge)
+		}
+		return known[deny]
+	}
+
+	shown := FirstDenials(r.Report.Denials)
+	for i, d := range r.Report.Denials {
+		if slices.ContainsFunc(shown, func(o Denial) bool { return SameEdge(o.Edge, d.Edge) }) {
+			r.Report.Denials[i].Reason += warning(d.Edge, d.Commands)
+		}
+	}
+	for _, s := range r.Report.Services {
+		for _, list := range [][]Blocker{s.Blockers, s.Narrowing} {
+			for i, b := range list {
+				list[i].Reason += warning(b.Edge, b.Commands)
+			}
+		}
+	}
+}
+
+// sideEffects describes the other observed calls that the denial of one would stop, or returns "".
+func (r *Run) sideEffects(ctx context.Context, e api.Edge) string {
+	// Each preview surveys all nodes, so it is made only if another call can be affected.
+	_, notAnAddress := netip.ParseAddr(e.Server)
+	mayOverlap := func(o api.Edge) bool {
+		overlaps := (e.Server == policy.NetworkWorld && o.Server != e.Server) || (notAnAddress == nil && len(o.Names) > 0)
+		return overlaps && o.Client == e.Client && o.Protocol == e.Protocol && o.Port == e.Port
+	}
+	if !slices.ContainsFunc(r.Facts.Graph.Edges, mayOverlap) {
+		return ""
+	}
+
+	call := api.Call{Connection: api.Connection{Client: e.Client, Server: e.Server, Protocol: e.Protocol, Port: e.Port}}
+	patch, err := r.Advisor.Patch(ctx, api.PatchRequest{Deny: true, Calls: []api.Call{call}}, "")
+	var p api.Preview
+	if len(patch.Edits) > 0 {
+		p, err = r.Advisor.Preview(ctx, api.ApplyRequest{Edits: patch.Edits})
+	}
+	if err != nil {
+		return "; denying it may break other calls, so try that with --dry-run"
+	}
+
+	var others []string
+	for _, c := range impact.OfKind(impact.Consequences(p), breaks) {
+		if CallOf(*c.Call) != CallOf(e) {
+			others = append(others, r.Facts.edgeText(*c.Call))
+		}
+	}
+	if len(others) == 0 {
+		return ""
+	}
+	return "; denying it also breaks " + List(others)
+}
