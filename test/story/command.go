@@ -111,7 +111,7 @@ type listedService struct {
 func (s listedService) name() string { return cmp.Or(s.Name, s.Service) }
 
 var (
-	flagsWithValues = []string{"-n", "-f", "-m", "-o", "--accept", "--answer", "--for", "--idle", "--mode", "--out", "--trial"}
+	flagsWithValues = []string{"-n", "-f", "-m", "-o", "--accept", "--answer", "--for", "--idle", "--mode", "--out", "--since", "--trial"}
 	commandGroups   = []string{"policy", "alerts", "review", "flows"}
 	// writers are the commands that change something. All of them take --yes.
 	writers = []string{"allow", "deny", "undo", "mode", "protect", "policy apply", "policy delete", "policy rollback", "alerts allow", "alerts block", "flows forget"}

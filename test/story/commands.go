@@ -134,7 +134,8 @@ var commands = []*action{
 		return []string{g.pick(g.command("", "exposure %s", g.spell(g.anyService().id, "")), g.command(g.project(), "exposure"), g.command("", "exposure"))}
 	}},
 	{name: "list", weight: 2, draw: func(g *generator) []string {
-		return []string{g.command(g.project(), "%s", g.pick("mode", "mode", "alerts", "graph", "policy get", "names"))}
+		lists := append(g.only(!g.team, "flows --since 1h", "policy history"), "mode", "mode", "alerts", "graph", "policy get", "names")
+		return []string{g.command(g.project(), "%s", g.pick(lists...))}
 	}},
 
 	// Run the Nth latest printed command that has this verb. With the option, it is right to print none.

@@ -13,7 +13,7 @@ const storeDelay = time.Second
 // withoutDaemon stops the daemon of the user's host, lets something happen, and starts the daemon again.
 func (p *player) withoutDaemon(t *turn, signal syscall.Signal, happen func()) {
 	p.checkLaw(11, func(k *checker) { k.nothingIsAccused(t) }) // alerts are not stored
-	p.printed = nil
+	p.printed, t.stopped = nil, p.terminal.name()
 	if signal == syscall.SIGKILL {
 		p.excuseCrash()
 	}

@@ -25,7 +25,7 @@ var (
 	shrinkTime = flag.Duration("shrink", 2*time.Minute, "shrink each new failure for at most this long")
 	workers    = flag.Int("workers", 3, "stories to play concurrently, besides one on a slow platform")
 	only       = flag.String("platforms", "", "platforms to draw from, separated by commas (default: all)")
-	skip       = flag.String("skip", "", "checks to leave out, separated by commas, so that a frequent fault hides no other")
+	skip       = flag.String("skip", "", "checks, or laws such as law12, to leave out, separated by commas, so that a frequent fault hides no other")
 	favour     = flag.String("favour", "", "events and commands to draw more often, separated by commas")
 	storyFile  = flag.String("story", "", "play this file instead of generated stories")
 	foundDir   = flag.String("found", "../../.cache/stories", "folder for the stories that fail")
@@ -46,12 +46,12 @@ type exploration struct {
 
 func TestExplore(t *testing.T) {
 	roottest.Need(t)
+	skippedChecks, favoured = listOf(*skip), listOf(*favour)
 	if *storyFile != "" {
 		playFile(t, *storyFile)
 		return
 	}
 
-	skippedChecks, favoured = listOf(*skip), listOf(*favour)
 	e := &exploration{T: t, on: platformNames(*only), end: time.Now().Add(*budget), next: testseed.Get(t), report: newReport(), reported: map[string]bool{}}
 	if err := errors.Join(checkPlatforms(e.on...), checkChoices("event or command", drawnActions(), favoured...)); err != nil {
 		t.Fatal(err)

@@ -49,6 +49,7 @@ type turn struct {
 
 	streams    []*stream     // that kept flowing, and whose verdicts are the same before and after
 	unattended map[call]bool // like sent, while a daemon was down
+	stopped    string        // the host of that daemon
 }
 
 // A player takes the steps of a story, and checks the laws.
@@ -58,6 +59,7 @@ type player struct {
 	terminal *host  // where the user types
 	now      matrix // its verdicts are nil until a turn needs it
 	turns    int
+	past     []*pastTurn
 	lastNews time.Time // of the last turn that a team only sees after a delay
 
 	keepsCalling bool     // see [player.change]
@@ -201,9 +203,12 @@ func (p *player) turn(verb string, happen func(t *turn)) *turn {
 		p.counts["steps that changed something"]++
 	}
 
+	p.chronicle(t)
 	p.excuse(t)
 	for i := range laws {
-		p.checkLaw(i+1, func(k *checker) { laws[i].check(k, t) })
+		if !slices.Contains(skippedChecks, fmt.Sprint("law", i+1)) {
+			p.checkLaw(i+1, func(k *checker) { laws[i].check(k, t) })
+		}
 	}
 	p.remember(t)
 	return t
@@ -226,7 +231,7 @@ func (p *player) checkLaw(law int, check func(*checker)) {
 	check(k)
 }
 
-// skippedChecks never end a story.
+// skippedChecks never end a story. A name such as law12 leaves out a law for which older programs lack the API.
 var skippedChecks []string
 
 // require ends the story unless a part of the law holds. A call of it counts as an application of the law.
