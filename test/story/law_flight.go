@@ -111,18 +111,11 @@ func (k *checker) hasNoThirdState(t *turn) {
 	}
 }
 
-// isNamedGap reports whether the preview of a command has warned that it cannot change an end of a call in one step.
-// That happens where Kubernetes has no safe order of writes, and where a denial moves from one host to another.
+// isNamedGap reports whether the preview of a command has warned that Kubernetes has no safe order of writes for an end
+// of a call.
 func (k *checker) isNamedGap(t *turn, x call) bool {
-	if t.command == nil || t.command.preview == nil {
-		return false
-	}
-	warnings := t.command.preview.Order.Gaps
-	if before, after := t.before.verdicts[x], t.after.verdicts[x]; before.egress != after.egress && before.ingress != after.ingress {
-		warnings = t.command.preview.Risks
-	}
-	return slices.ContainsFunc(k.running(), func(s *service) bool {
-		return x.touches(s.id) && mentions(strings.Join(warnings, " "), k.spellings(s, "")...)
+	return t.command != nil && t.command.preview != nil && slices.ContainsFunc(k.running(), func(s *service) bool {
+		return x.touches(s.id) && mentions(strings.Join(t.command.preview.Order.Gaps, " "), k.spellings(s, "")...)
 	})
 }
 

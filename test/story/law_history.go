@@ -43,15 +43,15 @@ type gap struct {
 }
 
 // records returns the rows of one kind from all hosts.
-func (h *host) records(kind string, since time.Time) (all records) {
-	for {
-		var page records
-		must(h.request("/v1/records", object{"kind": kind, "since": since, "page": all.Next}, &page))
-		all = records{append(all.Calls, page.Calls...), append(all.Changes, page.Changes...), append(all.Gaps, page.Gaps...), page.Next}
-		if page.Next.IsZero() {
-			return all
+func (w *world) records(kind string, since time.Time) (all records) {
+	for _, h := range w.hosts {
+		for more := true; more; more = !all.Next.IsZero() {
+			var page records
+			must(h.request("/v1/records", object{"kind": kind, "since": since, "page": all.Next}, &page))
+			all = records{append(all.Calls, page.Calls...), append(all.Changes, page.Changes...), append(all.Gaps, page.Gaps...), page.Next}
 		}
 	}
+	return all
 }
 
 // hasGap reports whether one of some hosts says that its history of a period is incomplete.
@@ -111,7 +111,7 @@ func (k *checker) historyIsTrue(t *turn) {
 	var lacking *pastTurn
 	var x call
 	poll(patience/2, func() bool { // the daemons read the kernel's counters periodically
-		calls = k.terminal.records("calls", since)
+		calls = k.records("calls", since)
 		lacking, x = k.firstUnrecorded(calls)
 		return lacking == nil
 	})
@@ -127,7 +127,7 @@ func (k *checker) historyIsTrue(t *turn) {
 	for _, g := range calls.Gaps {
 		k.require(t, "gap-"+g.Reason, k.hasCause(g), "the history has the gap %v, although its daemon kept running", g)
 	}
-	k.changesAreRecorded(k.terminal.records("changes", since))
+	k.changesAreRecorded(k.records("changes", since))
 }
 
 // firstUnrecorded returns a call that has neither a row nor a gap. Repeats are only estimated, so it considers the first
@@ -158,12 +158,15 @@ func (k *checker) firstUnrecorded(r records) (*pastTurn, call) {
 	return nil, call{}
 }
 
+// countingPeriod is how long the kernel only counts the repeats of a call.
+const countingPeriod = time.Minute
+
 // mayHaveHappened reports whether a matrix at the time of a row has its verdict, or does not know its call.
 func (k *checker) mayHaveHappened(row recordedCall) bool {
 	// A row can have the time at which the daemon read the kernel's log or its counters.
 	during := period{row.Time.Add(-longWait), row.Last}
 	if row.Estimated {
-		during.Time = row.Time.Add(-useResolution)
+		during.Time = row.Time.Add(-countingPeriod)
 	}
 
 	return slices.ContainsFunc(k.past, func(t *pastTurn) bool {

@@ -150,7 +150,7 @@ func (w *world) connections(c call) (out []*probe) {
 				add(client.pods[i%len(client.pods)].space, netip.Addr{}, addr)
 			}
 		}
-		if server.clusterIP.IsValid() {
+		if server.isReachedByService(c) {
 			add(w.newest(c.client).space, netip.Addr{}, server.clusterIP)
 		}
 	}

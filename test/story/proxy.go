@@ -25,10 +25,16 @@ func (c *cniHost) expose(p *pod) {
 		put("resolver", f.dnsService, object{"protocol": "UDP", "port": dnsPort, "targetPort": c.w.resolverPort()})
 	}
 	if s.exposed && !s.clusterIP.IsValid() {
-		s.clusterIP = netip.MustParseAddr(fmt.Sprintf(f.services, p.serial))
+		s.clusterIP, s.firstBackend = netip.MustParseAddr(fmt.Sprintf(f.services, p.serial)), p
 		put(fmt.Sprint("balancer", p.serial), s.clusterIP.String(), object{"name": "web", "port": webPort},
 			object{"name": "data", "port": dataPort}, object{"name": "echo", "protocol": "UDP", "port": echoPort})
 	}
+}
+
+// isReachedByService reports whether a call to a service also goes through its Service. Datagrams do so only while that
+// has its first backend: unlike kube-proxy, the story does not delete the translations that lead to a former one.
+func (s *service) isReachedByService(c call) bool {
+	return s.clusterIP.IsValid() && (c.isTCP() || s.pods[len(s.pods)-1] == s.firstBackend)
 }
 
 // routeServices does the work of kube-proxy, and of a BPF datapath. It leads each Service to its newest pod.
@@ -61,6 +67,7 @@ func (w *world) routeServices() {
 	}
 	for _, h := range w.hosts {
 		h.run("nft -f -", rules...)
+		h.sysctl("netfilter/nf_conntrack_udp_timeout", "180") // a late response must find its translation, also on a busy machine
 		if h.datapath != nil {
 			must(h.datapath.SetServices(slices.Collect(maps.Values(w.routes))))
 		}

@@ -71,9 +71,11 @@ type service struct {
 	echoes                             bool // it answers on echoPort
 	exposed                            bool // it has a Service, unless it belongs to Compose
 
-	clusterIP netip.Addr // of that Service
-	shares    *service   // it has no network of its own, and uses this service's
-	cookie    []byte     // the DNS cookie of its queries
+	clusterIP    netip.Addr // of that Service
+	firstBackend *pod
+
+	shares *service // it has no network of its own, and uses this service's
+	cookie []byte   // the DNS cookie of its queries
 }
 
 // A pod is a running container.
