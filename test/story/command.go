@@ -20,6 +20,7 @@ const (
 	exitError   = 1
 	exitUsage   = 2
 	exitRefused = 3
+	exitNotYet  = 4
 )
 
 // A command is one run of bulkhead.
@@ -53,8 +54,7 @@ type output struct {
 	Delete    string
 	Obstacles []string
 	Commands  []string
-	Breaks    []edge   // of a preview
-	Risks     []string // of a preview
+	Breaks    []edge // of a preview
 	Order     struct{ Gaps []string }
 	Result    *struct{} // nil unless something was stored
 
@@ -87,6 +87,12 @@ type protectStep struct {
 	Effect                             effect
 	Risks                              []string
 	Rules                              []struct{ Service, Direction, Basis string }
+	Consequences                       []consequence
+}
+
+type consequence struct {
+	Kind string
+	Call edge
 }
 
 type question struct {

@@ -9,7 +9,7 @@ import (
 func (k *checker) successIsTrue(t *turn) {
 	if c := t.verifies; c != nil {
 		for _, x := range sortedCalls(t.sent) {
-			if c.denies() && k.mustBlock(c, x, t.after) || c.allows() && k.mustPass(c, x, t.after) {
+			if c.denies() && !k.isBeyondTeam(c.Effect, x) || c.allows() && k.mustPass(c, x, t.after) {
 				k.require(t, "packets-"+k.kindOf(x), t.sent[x] == c.allows(), "%v: the packets pass: %v, after exit code 0", x, t.sent[x])
 			}
 		}
@@ -22,7 +22,7 @@ func (k *checker) successIsTrue(t *turn) {
 			t.before.changed(t.after), t.before.changedModes(t.after), c.outcome())
 	case c.decides() && c.code == 0:
 		for _, x := range sortedCalls(t.after.verdicts) {
-			if v := t.after.verdicts[x]; k.names(c, x) && (c.denies() && k.mustBlock(c, x, t.after) || c.allows() && k.mustPass(c, x, t.after)) {
+			if v := t.after.verdicts[x]; k.names(c, x) && (c.denies() && !k.isBeyondTeam(c.Effect, x) || c.allows() && k.mustPass(c, x, t.after)) {
 				allowed := v.allowed()
 				if x.byName() {
 					allowed = both(allowed, t.after.verdicts[x.lookup()].egress)
@@ -37,21 +37,6 @@ func (k *checker) successIsTrue(t *turn) {
 	}
 }
 
-// waitsForPolicy reports whether the output of a denial says why a name cannot be denied yet. Only a client whose mode
-// lets every call pass has that excuse. Law 9 requires that its first policy leaves the call out.
-// A lookup also passes until the client's trial ends.
-func (p *player) waitsForPolicy(c *command, x call, m matrix) bool {
-	if x.port == lookup {
-		return p.trials[x.client] && len(c.Notes) > 0
-	}
-	return x.byName() && len(c.Notes) > 0 && m.modes[x.client] != "enforce" && !p.explain(x).Egress.Isolated
-}
-
-// mustBlock reports whether a denied call has to be blocked. The output may name a limit instead.
-func (k *checker) mustBlock(c *command, x call, m matrix) bool {
-	return !k.waitsForPolicy(c, x, m) && !k.isBeyondTeam(c.Effect, x)
-}
-
 // mustPass reports whether an allowed call has to pass. The output may name a limit instead, and a name needs its resolver.
 func (k *checker) mustPass(c *command, x call, m matrix) bool {
 	// The world is wider than a Deny rule for a part of it. That rule stays, and the output names it.
@@ -64,12 +49,13 @@ func (k *checker) mustPass(c *command, x call, m matrix) bool {
 	if !c.fromAlert() && !isName(c.args[1]) && c.args[1] != "world" { // it names addresses, and says nothing about names
 		return false
 	}
-	return k.reachesResolver(k.service(x.client)) == yes && (len(c.Notes) == 0 || m.verdicts[x.lookup()].egress == yes)
+	keepsList := slices.Contains(c.args, "world") && len(c.Notes) > 0 && m.verdicts[x.lookup()].egress != yes // the world is no name
+	return k.reachesResolver(k.service(x.client)) == yes && !keepsList
 }
 
-// isKeptOut reports whether a command names a range or a DNS name, and a Deny rule matches an end of a call in it.
+// isKeptOut reports whether a command names a range or a pattern, and a Deny rule matches an end of a call in it.
 func (k *checker) isKeptOut(c *command, x call) bool {
-	namesRange := slices.ContainsFunc(c.args[:2], func(word string) bool { return word == "world" || isRange(word) || isName(word) })
+	namesRange := slices.ContainsFunc(c.args[:2], func(word string) bool { return word == "world" || isRange(word) || strings.Contains(word, "*") })
 	if !namesRange {
 		return false
 	}

@@ -33,7 +33,6 @@ type memory struct {
 	stoppedAt map[string]time.Time
 
 	recognized bool            // Bulkhead has identified the queries to the recursor
-	firstCall  time.Time       // when the first turn that sent packets began
 	changed    bool            // there is something to undo
 	temporary  bool            // a rule that expires was written
 	trials     map[string]bool // the services for which one was started
@@ -190,28 +189,30 @@ func (p *player) breaksNameUnseen(c *command, x call) bool {
 	return x.byName() && p.observed[x] && p.names(c, x) && byAddress && !mentions(c.stdout+c.stderr, x.server)
 }
 
-// useResolution is how much too early the recorded last use of a call can be. The kernel counts a call for that long, and
-// then drops what the daemon has not read yet.
-const useResolution = time.Minute
-
 func (p *player) excuseProtect(c *command, mayHaveChanged func(call) bool) {
 	isJob := func(end string) bool { return p.service(end) != nil && p.service(end).job }
 	switch {
 	case c.has("--prune") && !c.has("--idle"): // the default is longer than any story, so no rule is idle
 	case c.has("--prune"): // a job may just not have run
 		idle, _ := time.ParseDuration(c.flag("--idle"))
-		exact := c.ended.Sub(p.firstCall) < useResolution
 		mayBeIdle := func(x call) bool {
-			return (c.ended.Sub(p.lastUsed[x]) >= idle || !exact && idle < useResolution) && !isJob(x.client) && !isJob(x.server)
+			return c.ended.Sub(p.lastUsed[x]) >= idle && !isJob(x.client) && !isJob(x.server)
 		}
 		p.drop(func(x call) bool { return mayHaveChanged(x) && mayBeIdle(x) })
 		maps.DeleteFunc(p.confirmed, func(x call, allowed answer) bool {
 			return allowed == yes && (mayHaveChanged(x) || len(c.takenSteps()) > 0 && mayBeIdle(x) && p.hasOpenEnd(x, c.project()))
 		})
 		maps.DeleteFunc(p.deferred, func(_ call, allowed answer) bool { return allowed == yes })
-	case c.has("--trial"), strings.Contains(c.flag("--accept"), "breaks"):
+	case c.has("--trial"):
+		maps.DeleteFunc(p.blocked, func(x call, _ bool) bool { return mayHaveChanged(x) })
+		maps.DeleteFunc(p.undone, func(x call, _ bool) bool { return mayHaveChanged(x) })
+	case strings.Contains(c.flag("--accept"), "breaks"):
 		p.drop(mayHaveChanged)
 	}
+
+	isLifted := func(x call, allowed answer) bool { return allowed == no && p.liftsDenial(c, x) }
+	maps.DeleteFunc(p.confirmed, isLifted)
+	maps.DeleteFunc(p.deferred, isLifted)
 
 	// An answer may refuse the calls of its service, or open it.
 	for _, q := range p.asked {
@@ -220,8 +221,12 @@ func (p *player) excuseProtect(c *command, mayHaveChanged func(call) bool) {
 			if !slices.ContainsFunc(p.spellingsOf(q), func(id string) bool { return slices.Contains(c.flags["--answer"], id+"="+choice.Name) }) {
 				continue
 			}
-			maps.DeleteFunc(p.confirmed, func(x call, _ answer) bool { return x.touches(s.id) })
-			maps.DeleteFunc(p.deferred, func(x call, _ answer) bool { return x.touches(s.id) })
+			isTakenBack := func(x call, allowed answer) bool {
+				isReplaced := choice.Denies || !isService(x.client) || !isService(x.server) || mayHaveChanged(x) // law 2 has it printed
+				return allowed == yes && x.touches(s.id) && isReplaced
+			}
+			maps.DeleteFunc(p.confirmed, isTakenBack)
+			maps.DeleteFunc(p.deferred, isTakenBack)
 			maps.DeleteFunc(p.undone, func(x call, _ bool) bool { return x.touches(s.id) })
 			for _, x := range slices.Concat(p.calls(), p.declared) {
 				if s.resolves && choice.Name == "observed" && p.hasNewResolver(x) { // only those that have queried it
@@ -235,6 +240,18 @@ func (p *player) excuseProtect(c *command, mayHaveChanged func(call) bool) {
 			}
 		}
 	}
+}
+
+// liftsDenial reports whether a step of protect says that it lifts the denial of a call. For a user who has denied the
+// world, it is enough that the step opens the world.
+func (p *player) liftsDenial(c *command, x call) bool {
+	deniedWorld := p.decidedBy[x] != nil && slices.Contains(p.decidedBy[x].args, "world")
+	return slices.ContainsFunc(c.takenSteps(), func(step protectStep) bool {
+		opens := c.has("--trial") || slices.ContainsFunc(directions, func(d string) bool { return p.shows(step.Effect, x, d, true) })
+		return deniedWorld && opens || slices.ContainsFunc(step.Consequences, func(q consequence) bool {
+			return q.Kind == "lifts-denial" && (p.isEdgeOf(x)(q.Call) || x.port == lookup && p.isEdgeOf(call{x.client, x.server, outsidePort})(q.Call))
+		})
+	})
 }
 
 // hasOpenEnd reports whether no policy isolates an end of a call that is in a project. The matrix does not show that such
@@ -260,9 +277,6 @@ func (p *player) isRefusedByNewResolver(x call) bool {
 
 // remember records the expectations that a turn raises. It runs after the laws.
 func (p *player) remember(t *turn) {
-	if p.firstCall.IsZero() && len(t.sent) > 0 {
-		p.firstCall = t.began
-	}
 	for c, passed := range t.unattended {
 		if passed {
 			p.everPassed[c] = true
@@ -329,7 +343,7 @@ func (p *player) remember(t *turn) {
 		}
 	}
 	// During a partition, a change is stored although the other host cannot confirm it.
-	if c.decides() && (c.code == 0 || p.partitioned && c.Result != nil && len(c.Obstacles) == 0) {
+	if c.decides() && (c.code == 0 || c.code == exitNotYet || p.partitioned && c.Result != nil && len(c.Obstacles) == 0) {
 		for x, before := range t.before.verdicts {
 			wanted := answerOf(c.allows())
 			if p.names(c, x) && before.allowed().differs(wanted) && p.tookEffect(t, x, wanted) {
@@ -374,7 +388,7 @@ func (p *player) tookEffect(t *turn, x call, wanted answer) bool {
 // isDeferred reports whether a decision can only show once protect has isolated the ends of its call.
 func (p *player) isDeferred(c *command, x call, t *turn) bool {
 	if c.denies() {
-		return x.port != lookup && p.waitsForPolicy(c, x, t.after) // a lookup waits for the end of a trial instead
+		return c.code == exitNotYet && x.byName() && !p.explain(x).Egress.Isolated
 	}
 	if isName(x.server) && (c.fromAlert() || !isName(c.args[1])) || x.protocol() != "TCP" {
 		return false
