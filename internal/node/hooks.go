@@ -54,13 +54,7 @@ func (n *Node) connect(e env.Env) {
 			&detectors.Protocols{Env: e, Dataplane: n.Dataplane, Observer: n.Observer, Detected: n.Alerting.ProtocolDetected},
 		},
 	})
-	n.History.Connect(record.Hooks{
-		Rules: n.Dataplane.Confirmed,
-		Open: func(id string) ([]record.Call, bool) {
-			open, complete := n.Attach.OpenRecords(id)
-			return n.Observer.OpenCalls(id, open), complete
-		},
-	})
+	n.History.Connect(record.Hooks{Rules: n.Dataplane.Confirmed, Open: n.Attach.OpenRecords, Identify: n.Observer.OpenCalls})
 	n.Setup.Connect(netsetup.Hooks{IsNew: n.Observer.IsNew, TeachesItself: n.Observer.TeachesItself})
 	n.Alerting.Connect(alerting.Hooks{Preview: n.Query.ComparePlan, Sinks: []alert.Sink{n.Kubernetes}})
 	n.Delivery.Connect(delivery.Hooks{Alerts: n.Alerts.List.List})

@@ -11,7 +11,7 @@ import (
 const sameConnection = 2 * time.Second
 
 // sameRow replaces sameConnection for the rows of calls that continue, which each end polls at its own times.
-const sameRow = 35 * time.Second
+const sameRow = 65 * time.Second
 
 // bothEnds appends flows to out, and merges the client's and the server's report of each connection into one row.
 func bothEnds(out, flows []api.Flow) []api.Flow {

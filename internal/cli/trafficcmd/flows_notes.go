@@ -97,6 +97,9 @@ func (a *app) changeLines(n *flowNotes) (lines []string) {
 			continue
 		}
 		key := change{changeName(c.Number, c.Time), history.DescribeChange(a.withShownNames(c))}
+		if c.Late {
+			key.text += " (found then; made earlier)"
+		}
 		if nodes[key] == nil {
 			order, times[key] = append(order, key), c.Time
 		}

@@ -37,6 +37,10 @@ func (r *Recorder) Add(c *Call) api.Flow {
 	defer r.mu.Unlock()
 	if w := r.workloads[c.Record.Workload]; w != nil && c.Record.Protocol == identity.TCP && c.Record.Verdict != policy.Deny {
 		w.idle = false
+		key := socketOf(&c.Record)
+		if open := w.open[key]; open != nil && (open.ClientWorkload != e.ClientWorkload || open.ServerWorkload != e.ServerWorkload) {
+			delete(w.open, key) // the address has another owner
+		}
 	}
 	r.addLocked(e, c.Workload)
 	return live
@@ -143,6 +147,8 @@ type socket struct {
 	port           uint16
 }
 
+func socketOf(r *flow.Record) socket { return socket{r.Client, r.Server, r.Port} }
+
 // listOpen records the established connections, which the rules count only at their start. It needs the turn.
 func (r *Recorder) listOpen() {
 	r.mu.Lock()
@@ -160,8 +166,10 @@ func (r *Recorder) listOpen() {
 }
 
 func (r *Recorder) listOpenOf(id string, w *workload) {
-	calls, complete := r.hooks.Open(id)
+	records, complete := r.hooks.Open(id)
 	now := r.now()
+	open, others := r.extendOpen(w, records, now)
+	calls := r.hooks.Identify(id, others)
 	entries := make([]entry, len(calls))
 	for i := range calls {
 		entries[i] = r.attribute(&calls[i])
@@ -170,10 +178,9 @@ func (r *Recorder) listOpenOf(id string, w *workload) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	listed := ordered.Earlier(cmp.Or(w.listed, now), now)
-	open := map[socket]*entry{}
 	for i, e := range entries {
 		c := &calls[i]
-		key := socket{c.Record.Client, c.Record.Server, c.Record.Port}
+		key := socketOf(&c.Record)
 		e.Open, e.Count, e.Time, e.Last = true, 0, now, now
 
 		// A connection that was open at the last listing covers the time since, in two rows if the rules have changed.
@@ -193,4 +200,24 @@ func (r *Recorder) listOpenOf(id string, w *workload) {
 		w.idle = false
 		r.addGapLocked(gapOf(w.identity, api.Gap{Time: listed, Last: now, Reason: api.GapLost, Affects: api.RecordCalls}))
 	}
+}
+
+// extendOpen extends the rows of the connections that were already open under the same rules, which need no evaluation.
+// It returns these rows, and the other connections.
+func (r *Recorder) extendOpen(w *workload, records []flow.Record, now time.Time) (open map[socket]*entry, others []flow.Record) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	open = make(map[socket]*entry, len(records))
+	for _, record := range records {
+		key := socketOf(&record)
+		before := w.open[key]
+		if before == nil || before.Folded || before.epoch != w.active.epoch || before.Verdict != record.Verdict.String() {
+			others = append(others, record)
+			continue
+		}
+		e := *before
+		e.Count, e.Estimated, e.Time, e.Last = 0, false, ordered.Earlier(w.listed, now), now
+		open[key] = r.addLocked(e, w.identity)
+	}
+	return open, others
 }

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/internal/aligned"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/dataplane"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/desired"
@@ -26,8 +27,10 @@ const (
 	formatVersion = "v1"
 	// pollEvery is the interval of the checks that no event triggers.
 	pollEvery = 10 * time.Second
-	// listEvery is the interval at which open connections are listed, and the checkpoint is saved.
-	listEvery = 30 * time.Second
+	// listEvery is the interval at which open connections are listed.
+	listEvery = time.Minute
+	// checkpointEvery is the longest time between two checkpoints.
+	checkpointEvery = 30 * time.Second
 	// writePause lets a burst of events share one write.
 	writePause = 200 * time.Millisecond
 )
@@ -78,7 +81,9 @@ type Hooks struct {
 	// Rules returns the active rules of a local workload, or false if it has none yet.
 	Rules func(id string) (dataplane.Confirmed, bool)
 	// Open returns the established connections of a local workload, and whether these are all.
-	Open func(id string) (calls []Call, complete bool)
+	Open func(id string) (open []flow.Record, complete bool)
+	// Identify names the ends of such connections.
+	Identify func(id string, open []flow.Record) []Call
 }
 
 // New creates the Recorder. Call Connect before using it.
@@ -142,7 +147,7 @@ func (r *Recorder) Stopping() {
 }
 
 func (r *Recorder) routineWrite(ctx context.Context) {
-	list, batch := aligned.Tick(listEvery), r.nextBatch()
+	checkpoint, list, batch := aligned.Tick(checkpointEvery), aligned.Tick(listEvery), r.nextBatch()
 	for {
 		select {
 		case <-ctx.Done():
@@ -153,6 +158,8 @@ func (r *Recorder) routineWrite(ctx context.Context) {
 		case <-list:
 			list = aligned.Tick(listEvery)
 			r.withTurn(r.listOpen)
+		case <-checkpoint:
+			checkpoint = aligned.Tick(checkpointEvery)
 			routine.Wake(r.wake)
 		case <-batch:
 			r.withTurn(func() { r.write(true) })

@@ -110,8 +110,11 @@ func TestPooledConnectionIsInEveryPeriod(t *testing.T) {
 	r.at(300).History.Flush(true)
 	r.at(310).admit("db", 80)
 	r.at(320).History.Stopping()
+	r.History.Flush(true)
+	r.at(380).History.Stopping()
 	r.open = nil
-	r.at(400).want(api.RecordCalls, "1-290 80 allow x1", "290-310 80 allow x0", "310-320 80 allow x0 shop/db ingress[0]")
+	r.at(400).want(api.RecordCalls, "1-290 80 allow x1", "290-310 80 allow x0", "310-320 80 allow x0 shop/db ingress[0]",
+		"320-380 80 allow x0 shop/db ingress[0]")
 }
 
 func TestLostRecordsAndClockStep(t *testing.T) {

@@ -59,14 +59,14 @@ func (r *rig) start() {
 	})
 	r.pod("shop", "web", "web-1", web)
 	r.pod("shop", "db", "db-1", db)
-	r.History.Connect(record.Hooks{Rules: r.rules, Open: func(id string) ([]record.Call, bool) {
+	r.History.Connect(record.Hooks{Rules: r.rules, Identify: r.Observer.OpenCalls, Open: func(id string) ([]flow.Record, bool) {
 		if id != "db-1" {
 			return nil, true
 		}
 		for i := range r.open {
 			r.open[i].Time = r.now
 		}
-		return r.Observer.OpenCalls(id, r.open), true
+		return r.open, true
 	}})
 	r.must(r.Restore())
 	r.History.Flush(false)

@@ -13,7 +13,7 @@ import (
 // A batch is a gzip member (RFC 1952) whose header has the extra field "BH". That field holds, in little-endian order,
 // the size of the member (4 bytes), its span in Unix milliseconds (8 and 8), and the CRC-32 of these (4).
 const (
-	magic      = "\x1f\x8b\x08\x04\x00\x00\x00\x00\x00\xff\x1c\x00BH\x18\x00"
+	magic      = "\x1f\x8b\x08\x04\x00\x00\x00\x00\x02\xff\x1c\x00BH\x18\x00"
 	fieldSize  = 24
 	headerSize = len(magic) + fieldSize
 )
@@ -64,7 +64,7 @@ type encoder struct {
 // Write adds text to the current batch.
 func (e *encoder) Write(text []byte) (int, error) {
 	if e.zip == nil {
-		e.zip = gzip.NewWriter(&e.out)
+		e.zip, _ = gzip.NewWriterLevel(&e.out, gzip.BestCompression) // the level is valid
 	}
 	if e.text == 0 {
 		e.zip.Reset(&e.out)
