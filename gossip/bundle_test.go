@@ -18,10 +18,11 @@ func (w *world) change(m *member, size int, keys ...string) (list []Record) {
 		for range size {
 			value = append(value, byte(w.random.Uint32()))
 		}
-		rec, err := m.state.Draft("policy", key, value)
+		rec, err := m.state.DraftAfter(m.stamped[key], "policy", key, value)
 		if err != nil {
 			w.t.Fatal(err)
 		}
+		m.stamped[key] = rec.Time
 		list = append(list, rec)
 	}
 	if err := m.state.Put(list...); err != nil {

@@ -40,6 +40,8 @@ type member struct {
 	queue map[string]*spread
 	owned map[string]string // the expected endpoints of this node
 	lost  int               // the length of world.wrote when this node last lost its disk
+
+	stamped map[string]Timestamp // its last write of each key, so that a timestamp identifies a write even after a lost disk
 }
 
 // spread is a queued broadcast. It is sent in full first, and then as a brief announcement if it has one.
@@ -59,7 +61,7 @@ func newWorld(t *testing.T, n int, seed uint64) *world {
 	for i := range n {
 		var s [ed25519.SeedSize]byte
 		binary.BigEndian.PutUint64(s[:], uint64(i)+seed)
-		m := &member{name: fmt.Sprintf("n%d", i), key: ed25519.NewKeyFromSeed(s[:]), owned: map[string]string{},
+		m := &member{name: fmt.Sprintf("n%d", i), key: ed25519.NewKeyFromSeed(s[:]), owned: map[string]string{}, stamped: map[string]Timestamp{},
 			skew: time.Duration(w.random.IntN(10)-5) * time.Hour}
 		w.start(m)
 		w.nodes = append(w.nodes, m)
