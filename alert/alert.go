@@ -126,6 +126,9 @@ type Details struct {
 	Acked     time.Time `json:"acked,omitzero"`      // time of acknowledgement
 	Muted     time.Time `json:"muted,omitzero"`      // time at which the mute ends
 
+	FirstLetThrough time.Time `json:"firstLetThrough,omitzero"` // if only some events were blocked: time of the first that was not
+	LastLetThrough  time.Time `json:"lastLetThrough,omitzero"`  // time of the last such event; verdict applies only to those
+
 	Cause     string     `json:"cause,omitempty"`     // denied: the change of policies or modes that cut these connections
 	Episode   string     `json:"episode,omitempty"`   // the connection that began it, after earlier alerts of the client had gone quiet
 	Scan      string     `json:"scan,omitempty"`      // ID of the possible scan that it is part of; set if it began with a port where nothing listens
@@ -161,6 +164,9 @@ type Edge struct {
 	Known    bool              `json:"known,omitempty"`   // the call was observed during learning
 	Process  *flow.Process     `json:"process,omitempty"` // process that opened the connection
 	Passed   time.Time         `json:"passed,omitzero"`   // time since which the connection is allowed again
+
+	FirstLetThrough time.Time `json:"firstLetThrough,omitzero"` // as in details
+	LastLetThrough  time.Time `json:"lastLetThrough,omitzero"`  // as in details
 
 	AppProtocol string `json:"appProtocol,omitempty"` // application protocol: "TLS", "PostgreSQL"
 	SharedWith  string `json:"sharedWith,omitempty"`  // the allowed name whose address let this denied name pass

@@ -215,6 +215,7 @@ func (r *entry) add(a Alert, from policy.Direction) {
 		*total = a
 		total.Count = 0
 		total.Details = &Details{Cause: a.Details.Cause, Episode: a.Details.Episode, Scan: a.Details.Scan}
+		total.Details.FirstLetThrough, total.Details.LastLetThrough = a.events().letThrough()
 	}
 	d := total.Details
 	total.mergeEvent(&a)

@@ -11,6 +11,7 @@ import (
 
 // mergeEvent merges a duplicate into the alert, except for counts and edges.
 func (a *Alert) mergeEvent(o *Alert) {
+	a.Details.FirstLetThrough, a.Details.LastLetThrough = a.events().with(o.events()).letThrough()
 	a.First = ordered.Earlier(a.First, o.First)
 	a.Last = ordered.Later(a.Last, o.Last)
 	a.Verdict = max(a.Verdict, o.Verdict) // if some connections passed and others were stopped, report that they passed
@@ -105,6 +106,7 @@ func (e *Edge) merge(o Edge) {
 	// Both ends may report the same connections, so the higher count applies.
 	reported := e.by[0] + max(e.by[policy.Egress], e.by[policy.Ingress])
 	e.Count = max(e.Count, o.Count, reported)
+	e.FirstLetThrough, e.LastLetThrough = e.events().with(o.events()).letThrough()
 	e.First = ordered.Earlier(e.First, o.First)
 	e.Last = ordered.Later(e.Last, o.Last)
 	e.Verdict = max(e.Verdict, o.Verdict)

@@ -30,6 +30,7 @@ func (a *Alert) SeenFrom(namespace string) (Alert, bool) {
 		Technique: a.Technique,
 		Details:   &Details{Edges: edges, Acked: details.Acked, Muted: details.Muted},
 	}
+	out.Details.FirstLetThrough, out.Details.LastLetThrough = details.FirstLetThrough, details.LastLetThrough
 	if ns.owns(a.Client.Service) {
 		out.Ports = a.Ports
 	} else {
@@ -46,6 +47,8 @@ func (a *Alert) SeenFrom(namespace string) (Alert, bool) {
 		out.Protocol = e.Protocol
 		out.Port = e.Port
 		out.Count = e.Count
+		out.Verdict, out.First, out.Last = e.Verdict, e.First, e.Last
+		out.Details.FirstLetThrough, out.Details.LastLetThrough = e.FirstLetThrough, e.LastLetThrough
 	}
 	switch {
 	case ns.maySeeReason(a, details, edges):

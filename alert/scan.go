@@ -76,6 +76,7 @@ type suspect struct {
 	last     time.Time
 	first    time.Time
 	verdict  policy.Verdict
+	events   events
 	latest   Alert // the alert for its latest attempt
 }
 
@@ -203,6 +204,7 @@ func (j *Judge) attemptLocked(c *Case, a *Alert) *Alert {
 	s.last = j.Now()
 	s.count += a.Count
 	s.verdict = max(s.verdict, a.Verdict)
+	s.events = s.events.with(a.events())
 	isNew := s.addTarget(targetOf(c))
 	if isNew {
 		s.ports++
@@ -253,6 +255,7 @@ func (s *suspect) alert(a *Alert, nodes []string) Alert {
 		Ports:    s.ports,
 		Details:  &Details{Edges: slices.Clone(s.closed)},
 	}
+	out.Details.FirstLetThrough, out.Details.LastLetThrough = s.events.letThrough()
 	servers, ports := s.distinctServersAndPorts()
 	targets := fmt.Sprintf("%d ports of %s", s.ports, servers[0])
 	switch {

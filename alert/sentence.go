@@ -110,6 +110,8 @@ func summaryOutcome(a *Alert, edges []Edge) string {
 		}
 	}
 	switch {
+	case stopped == 0 && slices.ContainsFunc(edges, Edge.wasBlocked):
+		return "some of their connections were blocked"
 	case stopped == 0 && slices.ContainsFunc(edges, func(e Edge) bool { return e.SharedWith != "" }):
 		return "all were let through; a denied name passes if an allowed one has the same address"
 	case stopped == 0 && a.Verdict == policy.Alert:

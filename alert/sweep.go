@@ -27,6 +27,7 @@ type sweep struct {
 	edges     []Edge            // the first targets
 	count     uint64
 	verdict   policy.Verdict
+	events    events
 	ends      time.Time
 }
 
@@ -42,6 +43,7 @@ func (j *Judge) sweepLocked(c *Case, a *Alert) *Alert {
 
 	s.count += a.Count
 	s.verdict = max(s.verdict, a.Verdict)
+	s.events = s.events.with(a.events())
 	if k := keyOfCase(c); !s.targets[k] && !c.Repeat && len(s.targets) < maxTargets {
 		s.targets[k] = true
 		if !j.portClosed(c) {
@@ -102,6 +104,7 @@ func (s *sweep) alert(latest *Alert) Alert {
 		Ports:    len(s.targets),
 		Details:  &Details{Edges: slices.Clone(s.edges), Sweep: true},
 	}
+	a.Details.FirstLetThrough, a.Details.LastLetThrough = s.events.letThrough()
 	if len(services) > 1 {
 		a.Server = Party{Service: severalServers}
 	}

@@ -8,7 +8,6 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/count"
-	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
 // TitleOf returns a short summary of an alert, such as "shop/web → shop/db TCP/5432: blocked".
@@ -21,10 +20,7 @@ func TitleOf(a *Alert) string {
 		current = d.current()
 		edgeCount = len(current)
 	}
-	outcome := "let through"
-	if a.Verdict == policy.Deny {
-		outcome = "blocked"
-	}
+	outcome := a.outcome()
 	if edgeCount > 0 && !current[0].Passed.IsZero() { // if the first current edge is allowed, all edges are
 		outcome += ", passes now"
 	}

@@ -183,6 +183,16 @@ func (d *Daemon) Exposure(ctx context.Context, r api.ExposureRequest) (api.Expos
 	return d.node.Query.Exposure(ctx, r)
 }
 
+// Captures lists the captures of alerts.
+func (d *Daemon) Captures(ctx context.Context, r api.CapturesRequest) ([]api.Capture, error) {
+	return d.node.Query.Captures(ctx, r)
+}
+
+// ReadCapture returns a part of a capture.
+func (d *Daemon) ReadCapture(ctx context.Context, r api.CaptureRead) (api.CapturePart, error) {
+	return d.node.Query.ReadCapture(ctx, r)
+}
+
 // Propose returns policies that allow the learned edges, with the reason for each rule.
 func (d *Daemon) Propose(ctx context.Context, r api.ProposalRequest) (api.Proposal, error) {
 	return d.node.Query.Propose(ctx, r)

@@ -52,6 +52,12 @@ type AlertBackend interface {
 	AlertChange(ctx context.Context, r api.AlertChangeRequest) (api.AlertChange, error)
 }
 
+// captureReader is an optional extension of Backend that serves the packets that responses captured.
+type captureReader interface {
+	Captures(ctx context.Context, r api.CapturesRequest) ([]api.Capture, error)
+	ReadCapture(ctx context.Context, r api.CaptureRead) (api.CapturePart, error)
+}
+
 // lookupLister is an optional extension of Backend that serves the DNS lookups of services.
 type lookupLister interface {
 	Lookups(ctx context.Context) (api.Lookups, error)

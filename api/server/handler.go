@@ -100,6 +100,10 @@ func (s *Server) addOptionalRoutes(m *http.ServeMux) {
 		m.HandleFunc("POST "+api.PathAlertMark, serveJSON(s, b.MarkAlert))
 		m.HandleFunc("POST "+api.PathAlertChange, serveJSON(s, b.AlertChange))
 	}
+	if b, ok := b.(captureReader); ok {
+		m.HandleFunc("POST "+api.PathCaptures, serveJSON(s, b.Captures))
+		m.HandleFunc("POST "+api.PathCaptureRead, serveJSON(s, b.ReadCapture))
+	}
 	if b, ok := b.(AuditBackend); ok {
 		m.HandleFunc("GET "+api.PathAudit, s.audit)
 		m.HandleFunc("GET "+api.PathAuditVerify, serveGet(s, b.VerifyAudit))

@@ -18,7 +18,7 @@ type Role int
 
 const (
 	None     Role = iota
-	Viewer        // members of the viewers' group: read everything
+	Viewer        // members of the viewers' group: read everything but captured packets
 	Operator      // members of the operators' group: change policies, modes and learned edges
 	Runtime       // root and the daemon's own user: also make CNI calls
 )
@@ -55,6 +55,7 @@ var roles = map[string]Role{
 	"POST " + api.PathPatch:       Viewer,
 	"POST " + api.PathExposure:    Viewer,
 	"POST " + api.PathProposal:    Viewer,
+	"POST " + api.PathCaptures:    Viewer,
 	"POST " + api.PathExplain:     Viewer,
 	"POST " + api.PathAlertChange: Viewer,
 
@@ -70,6 +71,7 @@ var roles = map[string]Role{
 	"POST " + api.PathAlertMark:     Operator,
 	"POST " + api.PathUnprotected:   Operator,
 	"POST " + api.PathTrace:         Operator, // it sends packets from a container
+	"POST " + api.PathCaptureRead:   Operator, // packets contain the data of applications
 	"POST " + api.PathClusterKeys:   Operator,
 	"POST " + api.PathClusterForget: Operator,
 	"POST " + api.PathClusterLeave:  Operator,

@@ -118,7 +118,7 @@ var only = map[string][]string{
 	"github.com/hashicorp/memberlist": {"gossip"},
 	"github.com/cilium/ebpf":          {"internal/lab"},
 	"k8s.io/client-go":                {"kube", "internal/restclient", "internal/cli", "internal/node"},
-	"github.com/google/gopacket":      {"internal/kernel", "test", "examples"},
+	"github.com/google/gopacket":      {"internal/kernel", "internal/cli", "test", "examples"},
 	"golang.org/x/net/dns":            {"flow", "internal/kernel", "internal/protocol", "examples", "test"},
 	"github.com/compose-spec":         {"internal/cli"},
 	"github.com/containerd":           {"runtimes", "internal/node", "test"},

@@ -27,6 +27,12 @@ export function incidents(newestFirst: Alert[]): { worst: Alert; more: number; l
   return [...by.values()];
 }
 
+/** outcome describes what happened to the connections of an edge, and when if only some of them passed. */
+function outcome(e: { verdict: string; firstLetThrough?: string; lastLetThrough?: string }) {
+  if (e.firstLetThrough && e.lastLetThrough) return `× blocked, but let through between ${clock(e.firstLetThrough)} and ${clock(e.lastLetThrough)}`;
+  return e.verdict === 'deny' ? '× blocked' : 'let through';
+}
+
 const rank = (a: Alert) => Object.keys(signs).indexOf(a.severity);
 
 /** AlertLines are alerts in a few words each, as `bulkhead alerts` lists them. */
@@ -37,7 +43,7 @@ export function AlertLines({ newestFirst, actions }: { newestFirst: Alert[]; act
         <button key={a.id} class={'alert ' + a.severity} data-alert={a.id} title={show(a.reason)} onClick={() => actions.go({ at: 'alerts', id: a.id })}>
           <span class="severity"><span aria-hidden="true">{signs[a.severity]}</span> {a.severity}</span>
           <span>{show(a.title ?? a.reason)}</span>
-          <span class="hint">{a.kind}{more > 0 && ` and ${more} more`} · {count(a.count, 'time')} · last {ago(last.last)}{last.kind !== a.kind && `: ${show(last.title ?? last.reason)}`}</span>
+          <span class="hint">{a.kind}{more > 0 && ` and ${more} more`} · {count(a.count, 'time')} · last {ago(a.last)}{(last.kind !== a.kind || last.verdict !== a.verdict) && ` · ${ago(last.last)}: ${show(last.title ?? last.reason)}`}</span>
         </button>
       ))}
     </>
@@ -134,7 +140,7 @@ function Incident({ alerts, actions }: { alerts: Alert[]; actions: Actions }) {
       <ol class="timeline">
         {edges.map((e) => (
           <li key={e.server + port(e) + e.first}>
-            <time dateTime={e.first}>{clock(e.first)}</time> {named(e.name ?? e.server)} {port(e)}: {e.verdict === 'deny' ? '× blocked' : 'let through'},{' '}
+            <time dateTime={e.first}>{clock(e.first)}</time> {named(e.name ?? e.server)} {port(e)}: {outcome(e)},{' '}
             {count(e.count, 'time')}, last {ago(e.last)}
           </li>
         ))}

@@ -17,19 +17,29 @@ import (
 )
 
 func (a *app) alertShow() *cobra.Command {
-	return &cobra.Command{
+	var save string
+	cmd := &cobra.Command{
 		Use:               "show ID",
-		Short:             "Show an alert's details, its timeline and the rules that would allow it",
+		Short:             "Show an alert's details, timeline and packets, and the rules that would allow it",
 		Args:              cli.ArgCount("one alert ID", 1),
 		ValidArgsFunction: a.OneOf(a.alertIDs),
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if save == "" && cmd.Flags().Changed("save") {
+				return cli.Usage(cmd, "--save: want a folder")
+			}
 			list, err := a.alertsWith(cmd, args[0])
 			if err != nil {
 				return err
 			}
-			return a.Print(list, func() { a.printIncident(cmd, list) })
+			if err := a.Print(list, func() { a.printIncident(cmd, list) }); err != nil || save == "" {
+				return err
+			}
+			return a.saveCaptures(cmd.Context(), list, save)
 		},
 	}
+	cmd.Flags().StringVar(&save, "save", "", "copy the alert's packet captures from their nodes to this folder")
+	_ = cmd.MarkFlagDirname("save")
+	return cmd
 }
 
 // alertsWith returns the alerts that have an ID.
@@ -57,6 +67,7 @@ func (a *app) printIncident(cmd *cobra.Command, list []alert.Alert) {
 		a.printAlert(&list[i])
 	}
 	a.printTimeline(list)
+	a.printCaptures(cmd.Context(), list)
 	a.printRules(cmd, list[0].ID, subjectsOf(list))
 }
 

@@ -51,7 +51,7 @@ func (a *app) printAlertsWide(all []alert.Alert) {
 		rows = append(rows, []string{
 			al.ID, cli.Date(al.First), cli.Date(al.Last), string(al.Severity), string(al.Kind),
 			a.nameParty(al.Client), a.nameParty(al.Server), alertPort(al),
-			al.Verdict.String(), strconv.FormatUint(al.Count, 10), al.Node, quote.Text(al.Reason),
+			alertVerdict(&al), strconv.FormatUint(al.Count, 10), al.Node, quote.Text(al.Reason),
 		})
 	}
 	a.Table("ID FIRST LAST SEVERITY KIND CLIENT SERVER PORT VERDICT COUNT NODE WHY", rows)
@@ -75,7 +75,7 @@ func (a *app) withDisplayNames(al alert.Alert) *alert.Alert {
 	return &al
 }
 
-// representatives returns the worst alert of an incident, and also the latest one if that is of another kind.
+// representatives returns the worst alert of an incident, and also the latest one if that has another kind or verdict.
 func representatives(list []alert.Alert) []alert.Alert {
 	worst := list[0]
 	for _, al := range list[1:] {
@@ -84,10 +84,9 @@ func representatives(list []alert.Alert) []alert.Alert {
 		}
 	}
 	latest := list[len(list)-1]
-	if latest.Kind != worst.Kind {
+	if latest.Kind != worst.Kind || latest.Verdict != worst.Verdict {
 		return []alert.Alert{worst, latest}
 	}
-	worst.Last = latest.Last
 	return []alert.Alert{worst}
 }
 
@@ -141,7 +140,7 @@ func shortened(text string, width int) string {
 	if len([]rune(text)) <= width {
 		return text
 	}
-	const longestOutcome = ": let through, passes now"
+	const longestOutcome = ": partly blocked, passes now"
 	end := ""
 	if i := strings.LastIndex(text, ": "); i >= 0 && len(text)-i <= len(longestOutcome) {
 		text, end = text[:i], text[i:]

@@ -7,6 +7,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/alert"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
+	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
 // TestShortened: of a long sentence people still read what became of it.
@@ -33,12 +34,16 @@ func TestAlertsOfOneClient(t *testing.T) {
 	}
 	tamper, route := one(alert.Tamper, alert.High, "an interface was added", 0), one(alert.Tamper, alert.High, "a route was added", 1)
 	db, cache := one(alert.Volume, alert.Medium, "much is sent to db", 30), one(alert.Volume, alert.Medium, "much is sent to cache", 40)
+	blocked, again, passed := one(alert.Spoof, alert.High, "blocked", 0), one(alert.Spoof, alert.Low, "blocked again", 5), one(alert.Spoof, alert.Low, "passed", 9)
+	passed.Verdict = policy.Alert
 	for _, c := range []struct {
 		all  []alert.Alert
 		want string
 	}{
 		{[]alert.Alert{tamper, route}, "Dec  1 03:01  high      a route was added (+1 alert)"},
 		{[]alert.Alert{tamper, route, db}, "Dec  1 03:01  high      a route was added (+1 alert)\nabc  Dec  1 03:30  medium    much is sent to db"},
+		{[]alert.Alert{blocked, again}, "Dec  1 03:00  high      blocked (+1 alert)"},
+		{[]alert.Alert{blocked, passed}, "Dec  1 03:00  high      blocked\nabc  Dec  1 03:09  low       passed"},
 		{[]alert.Alert{db, cache}, "Dec  1 03:40  medium    much is sent to cache (+1 alert)"},
 	} {
 		var out strings.Builder

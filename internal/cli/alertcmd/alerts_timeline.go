@@ -11,6 +11,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/alert"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
+	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
 // event is one line of an incident's timeline.
@@ -54,11 +55,24 @@ func (a *app) printTimeline(list []alert.Alert) {
 	a.Table(header, rows)
 }
 
+// verdictText formats the verdict of merged events. If only some passed, it states when.
+func verdictText(v policy.Verdict, firstLetThrough, lastLetThrough time.Time) string {
+	if lastLetThrough.IsZero() {
+		return v.String()
+	}
+	return fmt.Sprintf("deny; %s %s to %s", v, cli.Date(firstLetThrough), cli.Date(lastLetThrough))
+}
+
+func alertVerdict(al *alert.Alert) string {
+	d := cmp.Or(al.Details, &alert.Details{})
+	return verdictText(al.Verdict, d.FirstLetThrough, d.LastLetThrough)
+}
+
 // eventsOf returns the events of an alert, and adds its connections to seen. For lateral movement, it omits those that
 // are already in seen.
 func (a *app) eventsOf(al *alert.Alert, seen map[string]bool) (out []event) {
 	if al.Details == nil || len(al.Details.Edges) == 0 {
-		cells := []string{a.nameParty(al.Server), alertPort(*al), al.Verdict.String(), fmt.Sprint(al.Count)}
+		cells := []string{a.nameParty(al.Server), alertPort(*al), alertVerdict(al), fmt.Sprint(al.Count)}
 		return []event{{at: al.First, client: al.Client.Service, cells: cells, kind: al.Kind}}
 	}
 	anyUnresolved := slices.ContainsFunc(al.Details.Edges, func(e alert.Edge) bool { return e.Passed.IsZero() })
@@ -78,7 +92,7 @@ func (a *app) eventsOf(al *alert.Alert, seen map[string]bool) (out []event) {
 			server += " (" + e.Name + ")"
 		}
 		port := cli.PortWithApp(e.Protocol.String(), e.Port, e.AppProtocol)
-		cells := []string{quote.Text(server), port, e.Verdict.String(), fmt.Sprint(e.Count)}
+		cells := []string{quote.Text(server), port, verdictText(e.Verdict, e.FirstLetThrough, e.LastLetThrough), fmt.Sprint(e.Count)}
 		out = append(out, event{at: e.First, client: client, cells: cells, kind: al.Kind})
 	}
 	return out

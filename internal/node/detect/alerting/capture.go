@@ -29,9 +29,8 @@ func (am *Manager) capture(r *activeResponse, w dataplane.Workload, preview bool
 	if hostIndex == 0 {
 		return "", false, fmt.Errorf("%s has no interface with an end on the host", w)
 	}
-	dir := filepath.Join(am.cfg.StateDir, "captures")
-	began := r.Began.UTC().Format("20060102T150405Z")
-	path := filepath.Join(dir, fmt.Sprintf("%s-%s-%.12s.pcapng", began, r.Alert, filepath.Base(w.ID())))
+	dir := am.captureDir()
+	path := filepath.Join(dir, captureName(r.Began, r.Alert, w.ID()))
 	if preview {
 		return fmt.Sprintf("packets of %s would go to %s", w, path), false, nil
 	}

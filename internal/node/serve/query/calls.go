@@ -25,6 +25,8 @@ type calls struct {
 
 	resolutions *fanout.Call[resolutionsRequest, []resolve.Resolution]
 	ruleCheck   *fanout.Call[struct{}, []api.RuleProblem]
+	captures    *fanout.Call[api.CapturesRequest, []api.Capture]
+	readCapture *fanout.Call[api.CaptureRead, api.CapturePart]
 }
 
 func (q *Service) registerCalls() {
@@ -45,5 +47,7 @@ func (q *Service) registerCalls() {
 
 		resolutions: fanout.Register(q.Hub, "resolutions", q.localResolutions),
 		ruleCheck:   fanout.Register(q.Hub, "rule-check", q.localRuleCheck),
+		captures:    fanout.Register(q.Hub, "captures", q.Alerting.Captures),
+		readCapture: fanout.Register(q.Hub, "capture-read", q.Alerting.ReadCapture),
 	}
 }

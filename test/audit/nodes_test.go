@@ -1,0 +1,95 @@
+package audit
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"testing"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/lab"
+	"github.com/bulkhead-firewall/bulkhead/internal/testkit/roottest"
+	"github.com/bulkhead-firewall/bulkhead/test/cluster"
+)
+
+// patience limits each wait.
+const patience = 2 * time.Minute
+
+func TestMain(m *testing.M) {
+	remove, err := lab.Programs()
+	if err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		os.Exit(1)
+	}
+	defer remove()
+	m.Run()
+}
+
+// nodes is a cluster in mode enforce. Node n1 has the pods a1, b1 and c1, and so on. Only service a may call b.
+type nodes struct {
+	*cluster.Fixture
+	t *testing.T
+}
+
+func newNodes(t *testing.T, count int, config map[string]any) *nodes {
+	roottest.Need(t)
+	f, err := cluster.Up(t.Context(), count, lab.Options{Config: config})
+	must(t, err)
+	t.Cleanup(func() { must(t, f.Down()) })
+	must(t, f.Apply(t.Context(), "n1", cluster.Only("b", "b", "a")))
+	return &nodes{f, t}
+}
+
+// run runs a command on n1.
+func (n *nodes) run(args ...string) (string, error) {
+	args = append([]string{"--socket", n.Node("n1").Socket()}, args...)
+	out, err := exec.CommandContext(n.t.Context(), filepath.Join(n.Bin, "bulkhead"), args...).CombinedOutput()
+	return string(out), err
+}
+
+// prints repeats a command until its output matches, and returns the groups.
+func (n *nodes) prints(pattern string, args ...string) (groups []string) {
+	n.t.Helper()
+	want := regexp.MustCompile(pattern)
+	until(n.t, func() error {
+		out, err := n.run(args...)
+		if groups = want.FindStringSubmatch(out); groups == nil {
+			return fmt.Errorf("bulkhead %v does not print %s (%v):\n%s", args, pattern, err, out)
+		}
+		n.t.Logf("bulkhead %v\n%s", args, out)
+		return nil
+	})
+	return groups
+}
+
+// call repeats a call until it has the wanted result.
+func (n *nodes) call(client, server string, passes bool) {
+	n.t.Helper()
+	until(n.t, func() error {
+		if err := n.Call("shop/"+client, n.Addr("shop/"+server, true), time.Second); (err == nil) != passes {
+			return fmt.Errorf("%s calls %s: %v; want that it passes: %v", client, server, err, passes)
+		}
+		return nil
+	})
+}
+
+// until polls slowly, because most checks start a process.
+func until(t *testing.T, check func() error) {
+	t.Helper()
+	end := time.Now().Add(patience)
+	for err := check(); err != nil; err = check() {
+		if time.Now().After(end) {
+			t.Fatal(err)
+		}
+		time.Sleep(500 * time.Millisecond)
+	}
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
