@@ -16,7 +16,7 @@ STATICCHECK := honnef.co/go/tools/cmd/staticcheck@v0.7.0
 DEADCODE   := golang.org/x/tools/cmd/deadcode@v0.48.0
 EXHAUSTIVE := github.com/nishanths/exhaustive/cmd/exhaustive@v0.13.0
 # All build tags, so that the tests of the long evaluations are linted too.
-LINT_TAGS  := grpcnotrace,compose,docker,e2e,faults,man,nomad,nri,resolvers,rollback,stories,threenodes,upgrade
+LINT_TAGS  := grpcnotrace,clickhouse,compose,docker,e2e,faults,man,nomad,nri,resolvers,rollback,stories,threenodes,upgrade
 # The previous release, for `make upgrade` and `make rollback`. OLD_BIN=DIR supplies its programs instead of Git's history.
 PREVIOUS   ?= 50c84dab
 PREVIOUS_BIN   = $(abspath $(or $(OLD_BIN),.cache/$(PREVIOUS)))
@@ -28,7 +28,7 @@ SEED       ?=
 CHAINS     ?= bandwidth calico kata
 export KUBE_BIN ?= $(CURDIR)/.cache/kube/bin
 
-.PHONY: help quick build tools web docs screenshots test test-system slow bench bench-policy bench-cluster bench-scale bench-kube e2e upgrade protect probe docker compose limits race nomad resolvers engines kernels eval daytwo timelapse attack lint demo cover fuzz netpol soak stories rollback age release clean
+.PHONY: help quick build tools web docs screenshots test test-system slow bench bench-policy bench-cluster bench-scale bench-kube e2e upgrade protect probe history clickhouse docker compose limits race nomad resolvers engines kernels eval daytwo timelapse attack lint demo cover fuzz netpol soak stories rollback age release clean
 
 # The targets for everyday work. `make help` lists them first, and all others as evaluations and upkeep.
 EVERYDAY := build quick test race test-system lint docs web demo release clean
@@ -190,6 +190,20 @@ probe: ## break an installation on a real cluster in five ways, which `doctor --
 	@scripts/need.sh test-system
 	@$(MAKE) --no-print-directory -s tools
 	test/kube/chart.sh -tags e2e,faults -run TestProbeFaults -v
+
+history: ## open a namespace twice on a real cluster and replace the daemons; the history must report both (root)
+	@scripts/need.sh test-system
+	@$(MAKE) --no-print-directory -s tools
+	test/kube/chart.sh -tags e2e,faults -run TestHistoryOutlastsDaemons -v
+
+clickhouse: export PATH := $(PATH):$(CURDIR)/.cache/clickhouse:$(CURDIR)/.cache/duckdb/bin
+clickhouse: ## export the history to a ClickHouse server that is killed under traffic, and read its files with DuckDB (root)
+	@scripts/need.sh demo
+	@command -v clickhouse-server >/dev/null || scripts/clickhouse.sh .cache/clickhouse
+	@command -v duckdb >/dev/null || micromamba create -y -q -p $(CURDIR)/.cache/duckdb -c conda-forge duckdb-cli || \
+	  { echo "duckdb: not found, and Debian has no package; put it in PATH, or install micromamba"; exit 1; }
+	@$(MAKE) --no-print-directory -s tools
+	BULKHEAD_REQUIRE_ROOT=1 BULKHEAD_BIN=$(BIN) go test -tags grpcnotrace,clickhouse ./test/audit -run TestClickHouse -count=1 -v
 
 compose: export PATH := $(CURDIR)/.cache/compose/bin:$(PATH)
 compose: ## the release check of Compose files against that of `docker compose config`; without Docker's plugin, it installs conda-forge's

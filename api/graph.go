@@ -53,8 +53,8 @@ type Graph struct {
 	Nodes []GraphNode `json:"nodes"`
 	Edges []Edge      `json:"edges"`
 
-	Generation *uint64  `json:"generation,omitempty"` // for an earlier time: the generation against which the edges are evaluated
-	Notes      []string `json:"notes,omitempty"`      // for an earlier time: the history that is no longer available
+	Generation *uint64  `json:"generation,omitempty"` // for an earlier time: the generation that this node had, if it is still kept
+	Notes      []string `json:"notes,omitempty"`      // for an earlier time: the gaps in the history
 
 	Missing []MissingNode `json:"missing,omitempty"` // nodes whose recent connections and active rules are unknown
 }

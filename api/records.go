@@ -31,6 +31,7 @@ type RecordQuery struct {
 	Protocol  string `json:"protocol,omitempty"`  // for calls: as in [Flow]
 	Port      uint16 `json:"port,omitempty"`      // for calls
 	Policy    string `json:"policy,omitempty"`    // for calls: NAME or NAMESPACE/NAME
+	Sum       bool   `json:"sum,omitempty"`       // for the calls of one node: sum the rows that differ only in time, and omit changes
 	Texts     bool   `json:"texts,omitempty"`     // for changes: include the texts of policies
 
 	Limit  int       `json:"limit,omitempty"`  // rows of a page, which only rows with equal times exceed; default and maximum 5,000
@@ -103,6 +104,8 @@ type ProtectionPeriod struct {
 	Mode    string `json:"mode,omitempty"`
 	Ingress bool   `json:"ingress,omitempty"` // a policy isolates this direction, in any mode
 	Egress  bool   `json:"egress,omitempty"`
+
+	AnyClient bool `json:"anyClient,omitempty"` // a rule allows every pod or every address on some port
 }
 
 // Gap is a period in which the history of a node is incomplete.

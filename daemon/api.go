@@ -208,8 +208,7 @@ func (d *Daemon) ObjectHistory(ctx context.Context) (api.ObjectHistory, error) {
 	return d.node.Query.ObjectHistory(ctx)
 }
 
-// GraphAt returns the graph as it was at a time, evaluated against the policies and modes of that time. Its notes
-// name the history that is no longer available.
+// GraphAt returns the graph that the nodes recorded for a time. Its notes name the gaps.
 func (d *Daemon) GraphAt(ctx context.Context, at time.Time) (api.Graph, error) {
 	return d.node.Query.GraphAt(ctx, at)
 }

@@ -63,6 +63,11 @@ func (d *Daemon) Run(ctx context.Context) (err error) {
 		return err
 	}
 	defer stopDelivery()
+	stopExport, err := n.Export.Open()
+	if err != nil {
+		return err
+	}
+	defer stopExport()
 	d.reportRecovery(recovery)
 	if err := n.Cluster.Join(context.WithoutCancel(ctx)); err != nil {
 		return err

@@ -25,7 +25,11 @@ var otlpSeverities = map[alert.Severity]logs.SeverityNumber{
 }
 
 func (s *otlpSink) Deliver(ctx context.Context, m *Message) error {
-	body, err := proto.Marshal(m.otlp())
+	return s.export(ctx, m.otlp())
+}
+
+func (s *otlpSink) export(ctx context.Context, request *collector.ExportLogsServiceRequest) error {
+	body, err := proto.Marshal(request)
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrRejected, err)
 	}
@@ -70,15 +74,19 @@ func (m *Message) otlp() *collector.ExportLogsServiceRequest {
 	if m.Port != 0 {
 		record.Attributes = append(record.Attributes, number("destination.port", int64(m.Port)))
 	}
+	return logsRequest(m.Node, m.Version, "alert", record)
+}
+
+func logsRequest(node, version, scope string, records ...*logs.LogRecord) *collector.ExportLogsServiceRequest {
 	return &collector.ExportLogsServiceRequest{ResourceLogs: []*logs.ResourceLogs{{
 		Resource: &resource.Resource{Attributes: attributes(
 			"service.name", "bulkheadd",
-			"service.version", m.Version,
-			"host.name", m.Node,
+			"service.version", version,
+			"host.name", node,
 		)},
 		ScopeLogs: []*logs.ScopeLogs{{
-			Scope:      &common.InstrumentationScope{Name: "github.com/bulkhead-firewall/bulkhead/alert"},
-			LogRecords: []*logs.LogRecord{record},
+			Scope:      &common.InstrumentationScope{Name: "github.com/bulkhead-firewall/bulkhead/" + scope},
+			LogRecords: records,
 		}},
 	}}}
 }

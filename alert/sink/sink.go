@@ -67,6 +67,8 @@ type Config struct {
 
 	HeadersFile string // headersFile: additional HTTP headers, one "Name: value" per line
 	Framing     string // framing: for syslog over TCP and TLS: octet-counting or newline; default: octet-counting
+
+	Flows bool // flows: for webhook and otlp: also send the history of calls, changes and protection
 }
 
 // schemes lists the URL schemes that each kind of sink supports.
@@ -85,6 +87,9 @@ func (c *Config) Check(reportInvalid func(key, format string, args ...any)) {
 		reportInvalid("severity", "%q: want low, medium, high or critical", c.Severity)
 	}
 	c.checkFiles(reportInvalid)
+	if c.Flows && (c.Format != FormatAlert || (c.Kind != Webhook && c.Kind != OTLP)) {
+		reportInvalid("flows", "supported only for otlp, and for a webhook without a format")
+	}
 }
 
 func (c *Config) checkURL(reportInvalid func(key, format string, args ...any)) {

@@ -19,8 +19,12 @@ func (w *webhookSink) Deliver(ctx context.Context, m *Message) error {
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrRejected, err)
 	}
+	return w.postSigned(ctx, m.ID, contentType, body)
+}
+
+func (w *webhookSink) postSigned(ctx context.Context, id, contentType string, body []byte) error {
 	header := http.Header{}
-	id := strings.ReplaceAll(m.ID, ".", "_") // dots separate the signed fields
+	id = strings.ReplaceAll(id, ".", "_") // dots separate the signed fields
 	now := time.Now()
 	header.Set(standardwebhooks.HeaderWebhookID, id)
 	header.Set(standardwebhooks.HeaderWebhookTimestamp, fmt.Sprint(now.Unix()))
@@ -31,7 +35,7 @@ func (w *webhookSink) Deliver(ctx context.Context, m *Message) error {
 		}
 		header.Set(standardwebhooks.HeaderWebhookSignature, signature)
 	}
-	_, err = w.post(ctx, contentType, body, header)
+	_, err := w.post(ctx, contentType, body, header)
 	return err
 }
 

@@ -87,6 +87,7 @@ func perform(ctx context.Context, s *stage, t *teller, learn bool) error {
 		{"Attack: " + attackerService + " was taken over", actAttack},
 		{"Alerts: who, what, why", actAlerts},
 		{"Allow: one command opens a call, and one closes it again", actAllow},
+		{"Audit: who got into " + victimService + ", and what let them?", actAudit},
 	}
 	if learn {
 		acts = acts[:learning]

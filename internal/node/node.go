@@ -25,6 +25,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/hostnet"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/netsetup"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/protection"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/features/export"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/features/policystatus"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/features/publish"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/features/shadow"
@@ -70,6 +71,7 @@ type Node struct {
 	Cluster      *cluster.Member // nil on a single node
 	Publisher    *publish.Publisher
 	Tracing      *tracing.Exporter
+	Export       *export.Exporter
 	HTTP         *httpserve.Server
 	Query        *query.Service
 	PolicyStatus *policystatus.Writer
@@ -118,6 +120,7 @@ func (n *Node) create(e env.Env) {
 		Inventory: n.Inventory,
 	})
 	n.Tracing = tracing.New(e, n.Desired, n.Dataplane)
+	n.Export = export.New(e, n.History)
 	n.HTTP = httpserve.New(e, n.Metrics, n.Dataplane)
 	n.Query = query.New(query.Options{
 		Env: e, Pipeline: n.Alerts, Delivery: n.Delivery, Desired: n.Desired, Dataplane: n.Dataplane, Attach: n.Attach, Observer: n.Observer,

@@ -6,16 +6,15 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"syscall"
 	"testing"
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/internal/lab"
 	"github.com/bulkhead-firewall/bulkhead/internal/testkit/roottest"
+	"github.com/bulkhead-firewall/bulkhead/internal/testkit/wait"
 	"github.com/bulkhead-firewall/bulkhead/test/cluster"
 )
-
-// patience limits each wait.
-const patience = 2 * time.Minute
 
 func TestMain(m *testing.M) {
 	remove, err := lab.Programs()
@@ -35,6 +34,7 @@ type nodes struct {
 
 func newNodes(t *testing.T, count int, config map[string]any) *nodes {
 	roottest.Need(t)
+	config["labelOrder"] = []string{"app"}
 	f, err := cluster.Up(t.Context(), count, lab.Options{Config: config})
 	must(t, err)
 	t.Cleanup(func() { must(t, f.Down()) })
@@ -75,16 +75,24 @@ func (n *nodes) call(client, server string, passes bool) {
 	})
 }
 
-// until polls slowly, because most checks start a process.
+// stopGracefully is like StopDaemon, but never kills a daemon that is slow to store and export its last rows.
+func (n *nodes) stopGracefully(node string) {
+	pid := n.DaemonPID(node)
+	if pid <= 0 {
+		n.t.Fatal("the daemon is not running")
+	}
+	must(n.t, syscall.Kill(pid, syscall.SIGTERM))
+	until(n.t, func() error {
+		if n.DaemonPID(node) == pid {
+			return fmt.Errorf("the daemon still runs as process %d", pid)
+		}
+		return nil
+	})
+}
+
 func until(t *testing.T, check func() error) {
 	t.Helper()
-	end := time.Now().Add(patience)
-	for err := check(); err != nil; err = check() {
-		if time.Now().After(end) {
-			t.Fatal(err)
-		}
-		time.Sleep(500 * time.Millisecond)
-	}
+	wait.For(t, "the nodes", check)
 }
 
 func must(t *testing.T, err error) {

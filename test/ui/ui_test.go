@@ -183,11 +183,24 @@ func TestMap(t *testing.T) {
 		between := seen.Add(changes[len(changes)-1].Time.Sub(seen) / 2)
 		b.set("input[type=range]", "input", strconv.Itoa(int(1000*between.Sub(first)/time.Since(first))))
 		b.until("what no policy was about then", line("shop/web", "shop/db", ".open"))
-		if got := b.text(".past"); !strings.Contains(got, "evaluated with the policies and modes of that time: none yet") {
+		b.until("the states of that time", `document.querySelector(".card .step.learning") && !document.querySelector(".card .step.enforced")`)
+		if got := b.text(".past"); !strings.Contains(got, "as recorded") || !strings.Contains(got, "no history was recorded") {
 			t.Errorf("the page says of its time: %q", got)
 		}
 		b.set("input[type=range]", "input", "1000")
 		b.until("now", `document.querySelector(".past") === null`)
+	})
+
+	act("a call's chart", func(t *testing.T) {
+		b.until("the call", `document.querySelector('.wire[data-line="shop/web → shop/db"] path:last-of-type').dispatchEvent(new MouseEvent("click", {bubbles: true}))`)
+		b.until("allowed connections, then the change, then denied ones", `(box =>
+			box(".passed").left < box(".marker path").left && box(".marker path").left <= box(".denied").right
+		)(part => document.querySelector(".chart " + part).getBoundingClientRect())`)
+		if got := b.text(".chart"); !strings.Contains(got, " 2 allowed") || !strings.Contains(got, "Policy shop/db created") {
+			t.Errorf("the caption: %q", got)
+		}
+		b.accessible(t, "the chart")
+		b.click("×")
 	})
 
 	act("an alert shows up and allow ends it", func(t *testing.T) {

@@ -1,12 +1,12 @@
 // One line of the map: each port of it, what was seen, and which rule says what.
 
 import { send, type Edge, type Explanation } from './api';
-import type { Live, Sample } from './live';
+import { CallChart } from './CallChart';
+import type { Live } from './live';
 import { useAnswer } from './live';
 import { marks } from './Map';
 import { edgeID, stateOf, type Line } from './model';
 import { Panel, Told } from './Panel';
-import { Sparkline } from './Sparkline';
 import type { Actions } from './navigation';
 import { ago, bytes, clock, count, named, port, process, short, show } from './text';
 
@@ -15,12 +15,10 @@ interface Props {
   server: string;
   line?: Line; // that of a collapsed group also has the edges of other services
   live: Live;
-  samplesOf: (edge: string) => Sample[];
-  now: boolean; // what is shown is not of an earlier time
   actions: Actions;
 }
 
-export function EdgePanel({ client, server, line, live, samplesOf, now, actions }: Props) {
+export function EdgePanel({ client, server, line, live, actions }: Props) {
   const edges = live.graph.edges.filter((e) => e.client === client && e.server === server);
   const others = line?.edges.filter((e) => e.client !== client || e.server !== server) ?? [];
   const name = edges[0]?.names?.[0] ?? server;
@@ -31,7 +29,7 @@ export function EdgePanel({ client, server, line, live, samplesOf, now, actions 
         <button onClick={() => actions.go({ at: 'service', name: server })}>{named(name)}</button>
       </p>
       {!edges.length && <p>This call is no longer on the map.</p>}
-      {edges.map((e) => <Port key={edgeID(e)} edge={e} samples={samplesOf(edgeID(e))} generation={live.status.generation} now={now} actions={actions} />)}
+      {edges.map((e) => <Port key={edgeID(e)} edge={e} generation={live.status.generation} until={live.until} actions={actions} />)}
       {others.length > 0 && (
         <section>
           <h2>Also on this line</h2>
@@ -51,7 +49,7 @@ export function EdgePanel({ client, server, line, live, samplesOf, now, actions 
   );
 }
 
-function Port({ edge: e, samples, generation, now, actions }: { edge: Edge; samples: Sample[]; generation: number; now: boolean; actions: Actions }) {
+function Port({ edge: e, generation, until, actions }: { edge: Edge; generation: number; until?: number; actions: Actions }) {
   const why = useAnswer(
     () => send<Explanation>('explain', { client: e.clients[0] ?? e.client, server: e.servers[0] ?? e.server, protocol: e.protocol, port: e.port }),
     [generation, e.verdict],
@@ -64,7 +62,7 @@ function Port({ edge: e, samples, generation, now, actions }: { edge: Edge; samp
       <dl>
         <dt>Seen</dt>
         <dd>
-          {count(e.count, 'connection')}, {bytes(e.bytes)}{e.denied > 0 && <strong>, {count(e.denied, 'connection')} denied</strong>}
+          {count(e.count, 'connection')}{until === undefined ? `, ${bytes(e.bytes)}` : ' in about an hour'}{e.denied > 0 && <strong>, {count(e.denied, 'connection')} denied</strong>}
         </dd>
         <dt>First</dt>
         <dd title={e.first}>{clock(e.first)}, {ago(e.first)}</dd>
@@ -76,8 +74,8 @@ function Port({ edge: e, samples, generation, now, actions }: { edge: Edge; samp
         {e.clients.length > 0 && (<><dt>By</dt><dd>{e.clients.map(short).join(', ')}</dd></>)}
         {e.process && (<><dt>Process</dt><dd>{process(e.process)}</dd></>)}
       </dl>
-      <Sparkline samples={samples} />
-      {!now && <p class="hint">Under the current policies:</p>}
+      <CallChart edge={e} until={until} />
+      {until !== undefined && <p class="hint">Under the current policies:</p>}
       <Told error={why.error} />
       {why.value && (
         <dl>

@@ -70,6 +70,7 @@ export function ServicePanel({ node, live, actions, focus, onFocus }: Props) {
       )}
       <Neighbours of={name} title="Called by" edges={edges.filter((e) => ends.has(e.server))} end="client" actions={actions} />
       <Neighbours of={name} title="Calls" edges={edges.filter((e) => ends.has(e.client))} end="server" actions={actions} />
+      {filtered && live.until !== undefined && <p class="hint">The following shows the present.</p>}
       {filtered && <ServiceLookups node={node} at={live.at} />}
       {filtered && <Policies name={name} generation={live.status.generation} actions={actions} />}
       {filtered && <Exposure name={name} version={`${live.status.generation} ${live.status.policies} ${node.mode}`} />}

@@ -48,7 +48,7 @@ async function call(method: string, path: string, body?: unknown, headers?: Reco
   const answer = await fetch('v1/' + path, {
     method,
     body: body === undefined ? undefined : JSON.stringify(body),
-    headers: body === undefined ? headers : { 'Content-Type': 'application/json' },
+    headers: body === undefined ? headers : { ...headers, 'Content-Type': 'application/json' },
     signal: AbortSignal.timeout(120_000),
   }).catch(() => {
     throw new Refused('`bulkhead ui` is not responding; if it has exited, run it again and open its new link');
@@ -65,6 +65,13 @@ async function call(method: string, path: string, body?: unknown, headers?: Reco
     // not the daemon's, but what stands before it: plain text
   }
   throw Object.assign(new Refused(said || answer.statusText), { patch });
+}
+
+/** gather is like send for all nodes. It also returns those that did not answer. */
+export async function gather<T>(path: string, body: unknown): Promise<{ value: T; missing: string[] }> {
+  const answer = await call('POST', path, body, { 'Bulkhead-Nodes': '*' });
+  const { missing = [] } = JSON.parse(answer.headers.get('Bulkhead-Coverage') ?? '{}') as { missing?: wire.MissingNode[] };
+  return { value: await answer.json(), missing: missing.map((m) => m.node) };
 }
 
 export const get = async <T>(path: string, headers?: Record<string, string>): Promise<T> => (await call('GET', path, undefined, headers)).json();

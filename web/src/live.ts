@@ -10,15 +10,8 @@ export interface Live {
   status: Status;
   alerts: Alert[];
   at: number; // when it was asked for
+  until?: number; // the time of an earlier graph
 }
-
-/** Sample is how often an edge had been seen at a time. */
-export interface Sample {
-  at: number;
-  count: number;
-}
-
-const samplesMost = 60; // of an edge
 
 const restMin = 1000; // between two looks, in milliseconds
 const restMax = 2000; // without any event
@@ -43,7 +36,6 @@ export function useLive() {
   const [live, setLive] = useState<Live>();
   const [error, setError] = useState<string>();
   const denied = useRef(new Map<string, number>());
-  const samples = useRef(new Map<string, Sample[]>());
   const wake = useRef(() => {});
 
   useEffect(() => {
@@ -67,10 +59,6 @@ export function useLive() {
         const [graph, status, alerts] = await Promise.all([get<Graph>('graph'), get<Status>('status'), get<Alert[]>('alerts')]);
         if (gone) return;
         learnNames(graph.nodes, status.kubernetes !== undefined);
-        samples.current = new Map(graph.edges.map((e) => {
-          const id = edgeID(e);
-          return [id, [...(samples.current.get(id) ?? []).slice(1 - samplesMost), { at: asked, count: e.count }]];
-        }));
         for (const a of alerts) { // the stream has only the flows of one node, but alerts are shared
           for (const e of a.details?.edges ?? []) {
             const id = edgeID({ ...e, client: e.client ?? a.client.service } as never);
@@ -123,8 +111,7 @@ export function useLive() {
   }, []);
 
   const deniedNow = (id: string) => Date.now() - (denied.current.get(id) ?? 0) < deniedFor;
-  const samplesOf = (id: string) => samples.current.get(id) ?? [];
-  return { live, error, deniedNow, samplesOf, refresh: () => wake.current() };
+  return { live, error, deniedNow, refresh: () => wake.current() };
 }
 
 /** usePast is what the daemon knows of an earlier time; undefined until it has said so. */
@@ -137,7 +124,7 @@ export function usePast(live: Live | undefined, until: number | undefined): { pa
   const { value, error } = useAnswer(async () => (asked === undefined ? undefined : { at: asked, graph: await get<Graph>(`graph?at=${new Date(asked).toISOString()}`) }), [asked]);
   return useMemo(() => {
     if (until === undefined || !live || !value) return { error: until === undefined ? undefined : error };
-    return { past: { ...live, graph: value.graph, alerts: live.alerts.filter((a) => Date.parse(a.first) <= value.at) }, error };
+    return { past: { ...live, until: value.at, graph: value.graph, alerts: live.alerts.filter((a) => Date.parse(a.first) <= value.at) }, error };
   }, [live, value, error, until === undefined]);
 }
 

@@ -26,7 +26,7 @@ import { count, show } from './text';
 import './style.css';
 
 function App() {
-  const { live: present, error, deniedNow, samplesOf, refresh } = useLive();
+  const { live: present, error, deniedNow, refresh } = useLive();
   const [place, setPlace] = useState(readPlace);
   const [file, setFile] = useState<File>({ name: '', data: '' });
   const [preview, overlay] = useState<Preview>();
@@ -155,7 +155,7 @@ function App() {
           </span>
         </ServiceMap>
         {place.at === 'service' && node && <ServicePanel key={node.name} node={node} live={live} actions={actions} focus={focus} onFocus={setFocus} />}
-        {place.at === 'edge' && <EdgePanel key={place.client + ' ' + place.server} {...place} line={[...drawn.lines, ...drawn.hidden].find((l) => l.id === selection.line)} live={live} samplesOf={samplesOf} now={live === present} actions={actions} />}
+        {place.at === 'edge' && <EdgePanel key={place.client + ' ' + place.server} {...place} line={[...drawn.lines, ...drawn.hidden].find((l) => l.id === selection.line)} live={live} actions={actions} />}
         {place.at === 'modes' && <ModesPanel live={live} actions={actions} />}
         {place.at === 'namespace' && <NamespacePanel key={place.name} name={place.name} live={live} actions={actions} />}
         {place.at === 'lift' && <LiftPanel actions={actions} />}

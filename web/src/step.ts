@@ -5,7 +5,7 @@ import type { GraphNode, ServiceMode } from './api';
 /** steps has a sign for each step, so that they differ without color. */
 export const steps = {
   learning: { sign: '●○○', word: 'learning', hint: 'It has no policy of its own yet; its calls are recorded' },
-  open: { sign: '○○○', word: 'open', hint: 'No policy isolates it, so its calls pass in every mode' },
+  open: { sign: '○○○', word: 'open', hint: 'No policy keeps clients out, so their calls pass in every mode' },
   alert: { sign: '●●○', word: 'alert', hint: 'Mode alert: its policy raises alerts and blocks nothing' },
   shadow: { sign: '●●○', word: 'shadow', hint: 'Its policy is a shadow, which reports and blocks nothing' },
   enforced: { sign: '●●●', word: 'enforced', hint: 'Its policy is enforced' },
@@ -22,8 +22,8 @@ export type Step = keyof typeof steps;
  */
 export function stepOf(n: GraphNode, row?: ServiceMode): Step | undefined {
   const status = n.protection?.status;
-  if (!n.mode) return undefined;
   if (status === 'unconfirmed' || status === 'unprotected') return status;
+  if (!n.mode) return undefined;
   if (row?.stage === 'learning' && n.mode !== 'learn' && !row.isolated?.length) return 'open';
   if (row?.stage && row.stage in steps) return row.stage as Step;
   if (n.mode === 'enforce') return status === 'open' ? 'open' : 'enforced';

@@ -32,12 +32,16 @@ service, it lists each permission with the rule that grants it:
   implicit  it needs no rule: the workload's node, and DNS
   excess    nothing explains it; to remove it, run "bulkhead protect"
 
+With --since, it reads the recorded history instead: when each service was enforced, open or unknown, which changes
+widened it, and who got in meanwhile. For one service, it lists all periods and all clients.
+
 With -f, it needs no daemon. It reads policies and workloads from the files and traffic from --flows, and assumes
 mode enforce. With --fail-on-excess, the exit code is 1 if a service has excess or the traffic is incomplete.`
 
 type exposureFlags struct {
 	paths []string
 	flows string
+	since string
 	fail  bool
 }
 
@@ -50,6 +54,7 @@ func Exposure(env *cli.Env) *cobra.Command {
 		Long:  exposureHelp,
 		Example: `  bulkhead exposure -n shop
   bulkhead exposure shop/db
+  bulkhead exposure -n shop --since 30d
   bulkhead exposure -f policies -f manifests --flows graph.json --fail-on-excess`,
 		ValidArgsFunction: env.OneOf(env.ServiceNames),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -58,12 +63,15 @@ func Exposure(env *cli.Env) *cobra.Command {
 				return cli.Usage(cmd, "want at most one SERVICE; repeat -f for several files")
 			case f.flows != "" && len(f.paths) == 0:
 				return cli.Usage(cmd, "--flows needs the policies and workloads; add them with -f")
+			case cmd.Flags().Changed("since"):
+				return (&app{env}).pastExposure(cmd, &f, args)
 			}
 			return (&app{env}).exposure(cmd.Context(), &f, args)
 		},
 	}
 	env.FilesFlag(cmd, &f.paths)
 	cmd.Flags().StringVar(&f.flows, "flows", "", `with -f, the traffic that "bulkhead graph -o json" wrote`)
+	cmd.Flags().StringVar(&f.since, "since", "", "report the past, from a duration ago (30d), a date or a clock time")
 	cmd.Flags().BoolVar(&f.fail, "fail-on-excess", false, "exit with 1 if a service has excess")
 	return cmd
 }

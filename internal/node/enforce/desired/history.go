@@ -8,7 +8,6 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/history"
-	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/store"
 )
 
 func (st *State) history() history.Log { return history.Log{Storage: st.store} }
@@ -53,32 +52,18 @@ func (st *State) planRollback(r api.ApplyRequest) (*Plan, error) {
 	return p, err
 }
 
-// StateAt reconstructs the desired state at a time, without quarantines. The notes name what is no longer known.
-func (st *State) StateAt(at time.Time) (then *Snapshot, notes []string, err error) {
-	p := st.newPlan("")
-	past, err := st.history().At(at)
-	if err != nil {
-		return nil, nil, err
+// GenerationAt returns the number of the generation that was active at a time, or nil if it is no longer kept.
+func (st *State) GenerationAt(at time.Time) (*uint64, error) {
+	var number uint64
+	g, err := st.history().Latest(func(g *history.Generation) bool {
+		number = g.Number - 1
+		return !g.Time.After(at)
+	})
+	switch {
+	case g != nil:
+		return &g.Number, err
+	case number == 0:
+		return &number, err
 	}
-	if _, err := st.history().Restore(&p.Plan, past); err != nil {
-		return nil, nil, err
-	}
-	notes = p.Result.Warnings
-	later := 0
-	for _, wanted := range p.Wanted {
-		if wanted.From == store.SourceKubernetes && wanted.Applied.After(at) {
-			later++
-		}
-	}
-	if later > 0 {
-		notes = append(notes, fmt.Sprintf("%d Kubernetes policies were added or changed since then; using their current versions", later))
-	}
-	if err := p.finish(); err != nil {
-		return nil, nil, err
-	}
-	then = p.Base().WithoutQuarantines()
-	then.Modes = p.Modes
-	then.Generation = past.Generation
-	then.Policies, err = p.After.At(at)
-	return then, notes, err
+	return nil, err
 }

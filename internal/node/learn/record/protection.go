@@ -119,6 +119,7 @@ func (r *Recorder) periodOf(w *identity.Workload, c dataplane.Confirmed, attache
 		}
 		p.Protection = state.ProtectionBy(c.Policies, c.Mode, w)
 		p.Mode, p.Ingress, p.Egress = c.Mode.String(), isolated(policy.Ingress), isolated(policy.Egress)
+		p.AnyClient = admitsAnyClient(c.Policies, w)
 	}
 	return p
 }

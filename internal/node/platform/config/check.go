@@ -39,6 +39,11 @@ func (c Config) check(name string) error {
 	}
 	c.Alerts.check(reject)
 	c.History.check(reject)
+	for _, s := range c.Sinks {
+		if s.Flows && c.History.Days == 0 {
+			reject("history.days", "0 records nothing, but a sink has flows: true; keep at least one day")
+		}
+	}
 	c.Cluster.check(c.Node, reject)
 	c.Kubernetes.check(reject)
 	c.UI.check(reject)

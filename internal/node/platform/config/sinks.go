@@ -52,6 +52,7 @@ func decodeSink(name, key string, item *yaml.Node) (c sink.Config, errs []error)
 		"keyFile":     &c.KeyFile,
 		"headersFile": &c.HeadersFile,
 		"framing":     &c.Framing,
+		"flows":       &c.Flows,
 	}
 	for _, kind := range sink.Kinds {
 		urls[kind] = new(string)

@@ -12,8 +12,10 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/directory"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/apirow"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/impact"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/past"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/dataplane/sources"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/desired"
+	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
 )
 
 // Graph returns the learned edges and the running services. With a scope, it returns only the edges that the nodes in
@@ -44,10 +46,7 @@ func (q *Service) graphOf(edges []flow.Edge, s *desired.Snapshot) api.Graph {
 	world := s.At(view).World()
 	out := impact.Graph(edges, running, s.Modes.Of, func(e *flow.Edge) string { return impact.Verdict(&world, view, e) })
 	markHosts(out.Nodes, view)
-	words := directory.WordsOf(view)
-	for i, n := range out.Nodes {
-		out.Nodes[i].DisplayName = apirow.IfOther(words.End(n.Name), n.Name)
-	}
+	markDisplayNames(out.Nodes, view)
 	markLookups(out.Nodes, s.At(view))
 	return out
 }
@@ -82,16 +81,21 @@ func markHosts(nodes []api.GraphNode, view *identity.View) {
 	}
 }
 
-// GraphAt returns the graph as it was at a time, evaluated against the policies and modes of that time. Its notes
-// name the history that is no longer available.
-func (q *Service) GraphAt(_ context.Context, at time.Time) (api.Graph, error) {
-	then, notes, err := q.Desired.StateAt(at)
+// GraphAt returns the graph that the nodes recorded for a time. Its notes name the gaps.
+func (q *Service) GraphAt(ctx context.Context, at time.Time) (api.Graph, error) {
+	at = ordered.Earlier(at, q.Now()).Truncate(time.Millisecond)
+	out, err := past.GraphAt(ctx, q.Records, at)
 	if err != nil {
-		return api.Graph{}, err
+		return out, err
 	}
-	out := q.graphOf(q.Observer.Edges(), then)
-	out.Edges = slices.DeleteFunc(out.Edges, func(e api.Edge) bool { return e.First.After(at) })
-	out.Generation = &then.Generation
-	out.Notes = notes
-	return out, nil
+	markDisplayNames(out.Nodes, q.Index.View())
+	out.Generation, err = q.Desired.GenerationAt(at)
+	return out, err
+}
+
+func markDisplayNames(nodes []api.GraphNode, view *identity.View) {
+	words := directory.WordsOf(view)
+	for i, n := range nodes {
+		nodes[i].DisplayName = apirow.IfOther(words.End(n.Name), n.Name)
+	}
 }

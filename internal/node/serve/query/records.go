@@ -32,6 +32,9 @@ func (q *Service) registerRecords() {
 }
 
 func (q *Service) localRecords(ctx context.Context, query api.RecordQuery) (api.Records, error) {
+	if query.Sum {
+		return q.localSums(ctx, query)
+	}
 	if query.Kind != api.RecordCalls {
 		return q.History.Read(ctx, query)
 	}
@@ -71,6 +74,9 @@ func (q *Service) Records(ctx context.Context, query api.RecordQuery) (out api.R
 	filter, err := history.NewFilter(query, nil)
 	if err != nil {
 		return out, err
+	}
+	if query.Sum {
+		return q.sums(ctx, query)
 	}
 	calls := history.NewPage(filter.RecordQuery, func(f *api.Flow) time.Time { return f.Time })
 	changes := history.NewPage(filter.RecordQuery, func(c *api.RecordedChange) time.Time { return c.Time })
