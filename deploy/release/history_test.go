@@ -54,7 +54,7 @@ func TestHistoryOutlastsDaemons(t *testing.T) {
 		"exposure db" + since: `enforced.*open +mode alert.*enforced.*open +a rule admits any client.*enforced.*unknown +a gap.*` +
 			`enforce → alert, by kubectl-label.*vault/debug created, by kubectl-client-side-apply.*` +
 			`vault/web [^\n]*mode alert, since the change.*vault/web [^\n]*vault/debug[^\n]*since the change`,
-		"flows --service db" + since: `vault/web[^\n]* alert .*vault/web[^\n]* allow [^\n]*debug`,
+		"flows --service db" + since: ` alert +vault/web .* allow +vault/web [^\n]*debug`,
 		"policy history":             `debug.*debug`,
 	} {
 		w.awaitMatch("kubectl bulkhead -n vault "+command, pattern, regexp.MustCompile("(?s)"+pattern).MatchString)
