@@ -47,6 +47,7 @@ type Names struct {
 	filled     map[string]int         // number of pairs by pattern; the key "" is for names that match none
 	entries    int                    // total number of kernel entries that the pairs need
 	targets    map[string]nameTarget  // SVCB and HTTPS targets, by name
+	candidates map[string][]candidate // the next pairs to evict, by pattern
 	stats      NameStats
 	version    uint64
 	clock      uint64                // logical clock that orders answers and uses
@@ -90,6 +91,7 @@ func NewNames(lim NameLimits) *Names {
 		byAddr:     map[netip.Addr]*namedAddr{},
 		lastAnswer: map[string][]*nameSpan{},
 		filled:     map[string]int{},
+		candidates: map[string][]candidate{},
 	}
 }
 
@@ -114,6 +116,7 @@ func (n *Names) SetPatterns(patterns []string) {
 		}
 	}
 	clear(n.byAddr)
+	clear(n.candidates)
 	for _, p := range n.pairs {
 		p.pattern = n.patternLocked(p.name)
 		n.indexLocked(p)

@@ -17,9 +17,8 @@ const (
 	maxUnmatchedPairs = 2048
 )
 
-// evictionShare sets the batch size of an eviction: 1/evictionShare of a pattern's idle pairs.
-// Evictions are batched because each one sorts the pairs and makes the firewall list the workload's
-// connections.
+// evictionShare sets the batch size of an eviction: 1/evictionShare of a pattern's pairs.
+// Evictions are batched because each one makes the firewall list the workload's connections.
 const evictionShare = 32
 
 // costLocked returns the maximum number of kernel entries that one pair of a pattern needs.
@@ -76,32 +75,31 @@ func (n *Names) largestLocked() (largest string) {
 	return largest
 }
 
-// evictLocked removes the least recently used pairs of a pattern that no open connection needs. An address in use keeps
-// one name for each of its patterns.
+// candidate is a pair that may be evicted, unless it has been used again.
+type candidate struct {
+	pair    *nameSpan
+	lastUse uint64
+}
+
+// evictLocked removes the least recently used pairs of a pattern that no open connection needs.
 func (n *Names) evictLocked(pattern string) (evicted []netip.Addr) {
 	if n.filled[pattern] == 0 {
 		return nil
 	}
-	needed := func(p *nameSpan) bool { return p.used && n.byAddr[p.addr].needs(p) }
-	idle := make([]*nameSpan, 0, n.filled[pattern])
-	uses := make([]uint64, 0, n.filled[pattern]) // numbers are sorted several times faster than the pairs
-	for _, p := range n.pairs {
-		if p.pattern == pattern && !needed(p) {
-			idle = append(idle, p)
-			uses = append(uses, p.lastUse)
-		}
+	if evicted = n.evictCandidatesLocked(pattern); evicted != nil {
+		return evicted
 	}
-	if len(idle) == 0 {
-		return nil
-	}
+	n.candidates[pattern] = n.oldestLocked(pattern)
+	return n.evictCandidatesLocked(pattern)
+}
 
-	slices.Sort(uses)
-	batch := max(1, len(idle)/evictionShare)
-	idle = slices.DeleteFunc(idle, func(p *nameSpan) bool { return p.lastUse > uses[batch-1] })
-	// A connection counts as a use of all names of its address, so the oldest answer decides among those.
-	slices.SortFunc(idle, func(a, b *nameSpan) int { return cmp.Or(cmp.Compare(a.lastUse, b.lastUse), a.ttlEnd.Compare(b.ttlEnd)) })
-	for _, p := range idle[:batch] {
-		if needed(p) { // the other names of its address were in this batch
+// evictCandidatesLocked removes one batch of the candidates of a pattern.
+func (n *Names) evictCandidatesLocked(pattern string) (evicted []netip.Addr) {
+	list := n.candidates[pattern]
+	for batch := max(1, n.filled[pattern]/evictionShare); len(list) > 0 && len(evicted) < batch; list = list[1:] {
+		p := list[0].pair
+		list[0].pair = nil
+		if p.lastUse != list[0].lastUse || n.pairs[p.namePair] != p || n.neededLocked(p) {
 			continue
 		}
 		n.removeLocked(p)
@@ -109,7 +107,29 @@ func (n *Names) evictLocked(pattern string) (evicted []netip.Addr) {
 		n.stats.Evicted++
 		evicted = append(evicted, p.addr)
 	}
+	n.candidates[pattern] = list
 	return evicted
+}
+
+// neededLocked reports whether an open connection depends on a pair. An address in use keeps one name for each pattern.
+func (n *Names) neededLocked(p *nameSpan) bool { return p.used && n.byAddr[p.addr].needs(p) }
+
+// oldestLocked returns the older half of the pairs of a pattern that may be evicted, oldest first. One search thus serves
+// many evictions.
+func (n *Names) oldestLocked(pattern string) []candidate {
+	list := make([]candidate, 0, n.filled[pattern])
+	for _, p := range n.pairs {
+		if p.pattern == pattern && !n.neededLocked(p) {
+			list = append(list, candidate{p, p.lastUse})
+		}
+	}
+	slices.SortFunc(list, func(a, b candidate) int {
+		if a.lastUse == b.lastUse { // a connection counts as a use of all names of its address
+			return a.pair.ttlEnd.Compare(b.pair.ttlEnd)
+		}
+		return cmp.Compare(a.lastUse, b.lastUse)
+	})
+	return slices.Clone(list[:(len(list)+1)/2])
 }
 
 // trimLocked evicts pairs until the total limit is met. A policy change can exceed that limit by
