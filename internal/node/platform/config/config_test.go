@@ -78,6 +78,7 @@ holder: ""
 		Containerd: "/run/k3s/containerd/containerd.sock",
 		AlertLog:   "/var/log/x.jsonl", AlertLogSize: 8, LabelOrder: []string{"team", "app"},
 		LogLevel: "debug", Group: "999", PromoteConnections: 50, PromoteAge: 90 * time.Second,
+		History: History{Days: 30, Size: 256, Interval: 5 * time.Minute},
 	}
 	if !reflect.DeepEqual(got, want) {
 		t.Errorf("got  %+v\nwant %+v", got, want)
