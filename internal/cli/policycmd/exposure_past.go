@@ -93,7 +93,7 @@ func (a *app) printPast(x past.Exposure, details bool) {
 			}
 		}
 		for _, c := range s.Changes {
-			changes = append(changes, []string{s.Service, cli.Date(c.Time), a.gainsText(c.Widened), history.DescribeChange(c)})
+			changes = append(changes, []string{s.Service, cli.Date(c.Time), a.gainsText(c.Widened), history.DescribeChange(a.ShowChange(c))})
 		}
 		for _, c := range s.Callers {
 			if details || c.Exposed {
@@ -120,6 +120,7 @@ func (a *app) printGaps(x past.Exposure) {
 		gaps = append(gaps, []string{"no answer from " + line})
 	}
 	for _, g := range x.Gaps[max(0, len(x.Gaps)-listedGaps):] {
+		g.Workload = a.ShowWorkload(g.Workload, g.Service)
 		gaps = append(gaps, []string{history.DescribeGap(g)})
 	}
 	if more := len(x.Gaps) - listedGaps; more > 0 {

@@ -96,7 +96,7 @@ func (a *app) changeLines(n *flowNotes) (lines []string) {
 		if !n.named[changeKey{c.Node, c.Time.UnixMilli()}] {
 			continue
 		}
-		key := change{changeName(c.Number, c.Time), history.DescribeChange(a.withShownNames(c))}
+		key := change{changeName(c.Number, c.Time), history.DescribeChange(a.ShowChange(c))}
 		if c.Late {
 			key.text += " (found then; made earlier)"
 		}
@@ -109,20 +109,6 @@ func (a *app) changeLines(n *flowNotes) (lines []string) {
 		lines = append(lines, fmt.Sprintf("%s on %s, %s: %s", key.name, count.List(nodes[key], 3), history.FormatTime(times[key]), key.text))
 	}
 	return lines
-}
-
-// withShownNames returns a change whose services and workloads have the names that the platform uses.
-func (a *app) withShownNames(c api.RecordedChange) api.RecordedChange {
-	c.Edits = slices.Clone(c.Edits)
-	for i := range c.Edits {
-		switch e := &c.Edits[i]; {
-		case e.Kind == api.EditMode && e.Name != "":
-			e.Namespace, e.Name = "", a.ShowService(e.Namespace+"/"+e.Name)
-		case e.Kind == api.EditQuarantine:
-			e.Namespace, e.Name = "", a.ShowEnd(e.Namespace+"/"+e.Name)
-		}
-	}
-	return c
 }
 
 func (a *app) printLatest(label string, lines []string) {
