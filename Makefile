@@ -170,6 +170,8 @@ upgrade: ## an upgrade from the previous release under traffic on every path; PR
 	@$(BUILD_PREVIOUS)
 	BULKHEAD_REQUIRE_ROOT=1 BULKHEAD_BIN=$(BIN) go test -tags grpcnotrace,upgrade ./test/netpol -run TestUpgrade -count=1 -timeout 30m -v \
 	  -old $(PREVIOUS_BIN)
+	BULKHEAD_REQUIRE_ROOT=1 BULKHEAD_BIN=$(BIN) BULKHEAD_OLD_BIN=$(PREVIOUS_BIN) \
+	  go test -tags grpcnotrace,upgrade ./test/cluster -run TestMixedReleases -count=1
 
 docker: ## the .deb and a Compose estate on a systemd host: learning, enforcement, redeploy, restarts, outages, removal, an upgrade from v0.4.0 (OLD_BIN=DIR) (root)
 	@scripts/need.sh test-system
