@@ -76,7 +76,7 @@ func TestExcludedNode(t *testing.T) {
 	}
 
 	// The upgrade that includes the node again restarts the other daemon.
-	wait.Until(t, "the exclusion to be stored", func() bool { return strings.Contains(a.out.String(), "the chart excludes") })
+	wait.Text(t, "the exclusion to be stored", "the chart excludes", a.out.String)
 	a.stop()
 	server.Apply(t, newHolder)
 	l.lines = config

@@ -32,9 +32,9 @@ func TestClusterDockerHosts(t *testing.T) {
 	a.cni(other.dockerRequest(""))
 	b.cni(db.dockerRequest(`"5432/tcp":[{"HostPort":"15432"}]`))
 	for d, name := range map[*process]string{a: "db", b: "web"} {
-		first.soon("the other host knows "+name, func() bool {
+		first.soon("the other host knows "+name, func() (any, bool) {
 			modes, err := d.client.Modes(ctx)
-			return err == nil && slices.ContainsFunc(modes, func(m api.ServiceMode) bool { return m.Service == "default/"+name })
+			return err == nil && slices.ContainsFunc(modes, func(m api.ServiceMode) bool { return []any{modes, err}, m.Service == "default/"+name })
 		})
 	}
 	if w := a.remote("db-1"); w != nil {
@@ -43,21 +43,21 @@ func TestClusterDockerHosts(t *testing.T) {
 
 	first.must(web.reaches(l.addr(1), 15432))
 	var text string
-	first.soon("both ends of the call in the generated policies", func() bool {
+	first.soon("both ends of the call in the generated policies", func() (any, bool) {
 		var err error
 		text, err = a.client.Generate(ctx, "", "", "native")
-		return err == nil && strings.Contains(text, "to: [{podSelector: {matchLabels: {app: db}}}]") && strings.Contains(text, "{nodes: ")
+		return []any{text, err}, err == nil && strings.Contains(text, "to: [{podSelector: {matchLabels: {app: db}}}]") && strings.Contains(text, "{nodes: ")
 	})
 	closed := "\n---\napiVersion: bulkhead.dev/v1alpha1\nkind: Policy\nmetadata: {name: closed, namespace: default}\nspec: {podSelector: {}, policyTypes: [Ingress, Egress]}\n"
 	applied, err := a.client.Apply(ctx, api.ApplyRequest{Files: []api.File{{Name: "all.yaml", Data: text + closed}}, Mode: "enforce", Services: []string{"*"}})
 	first.must(err)
-	first.soon("the second host enforces", func() bool {
+	first.soon("the second host enforces", func() (any, bool) {
 		if policies, err := b.client.Policies(ctx); err != nil || len(policies) != len(applied.Created) {
-			return false
+			return []any{policies, err}, false
 		}
 		list, err := b.client.Workloads(ctx)
 		return err == nil && slices.ContainsFunc(list, func(w api.Workload) bool {
-			return w.Name == "db-1" && w.Protection.Status == api.ProtectionEnforced
+			return []any{list, err}, w.Name == "db-1" && w.Protection.Status == api.ProtectionEnforced
 		})
 	})
 	next := first.routed("web-2")

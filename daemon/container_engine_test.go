@@ -66,18 +66,21 @@ func TestSilentEngine(t *testing.T) {
 		t.Fatal("the second network is not known")
 	}
 	n.in(n.name, "ip", "link", "del", "veth921")
-	n.soon("the address of a network that was disconnected is gone", func() bool { return !has("10.88.9.1") })
+	n.soon("the address of a network that was disconnected is gone", func() (any, bool) { return "the address", !has("10.88.9.1") })
 
 	networks := dockertest.Object{"a": dockertest.Object{"IPAddress": web.v4}}
 	engine.Set(web.id, dockertest.Object{"NetworkSettings": dockertest.Object{"Networks": networks}})
 	engine.SetBusy(false)
 	n.namespace(n.name + "-away")
 	n.in(n.name, "ip", "-n", web.nsName, "link", "set", "eth0", "netns", n.name+"-away")
-	n.soon("the engine is asked", func() bool { return answered(engine) > 0 })
-	n.soon("status says no more that Docker is not followed", func() bool {
+	n.soon("the engine is asked", func() (any, bool) {
+		got := answered(engine)
+		return got, got > 0
+	})
+	n.soon("status says no more that Docker is not followed", func() (any, bool) {
 		st, err := d.client.Status(ctx)
 		n.must(err)
-		return !strings.Contains(fmt.Sprint(st.Warnings), "new Docker containers get no rules")
+		return st.Warnings, !strings.Contains(fmt.Sprint(st.Warnings), "new Docker containers get no rules")
 	})
 	time.Sleep(time.Second) // in which its answer is used
 	if tables := n.in(n.name, "nft", "list", "tables"); !has(web.v4.String()) || !strings.Contains(tables, "bulkhead-"+web.host) {
@@ -95,9 +98,9 @@ func TestStoppedByNerdctl(t *testing.T) {
 	n.must(main.Start())
 	req := web.request("ADD")
 	req.NetNS = fmt.Sprintf("/proc/%d/ns/net", main.Process.Pid)
-	n.soon("its process is in the namespace", func() bool {
+	n.soon("its process is in the namespace", func() (any, bool) {
 		path, err := os.Readlink(fmt.Sprintf("/proc/%d/exe", main.Process.Pid))
-		return err == nil && filepath.Base(path) != "ip"
+		return []any{path, err}, err == nil && filepath.Base(path) != "ip"
 	})
 	d.cni(req)
 	count := func() int {

@@ -87,9 +87,9 @@ func TestMetrics(t *testing.T) {
 	cart.serve(8080)
 	n.must(web.reaches(cart.v4, 8080))
 	n.must(os.WriteFile(filepath.Join(n.dir, "policies", "nobody.yaml"), []byte(webDenied), 0o600))
-	n.soon("the policy", func() bool { // so that no further connection is allowed and counted
+	n.soon("the policy", func() (any, bool) { // so that no further connection is allowed and counted
 		list, err := d.client.Policies(ctx)
-		return err == nil && len(list) > 0
+		return []any{list, err}, err == nil && len(list) > 0
 	})
 	d.mode("shop/cart", "enforce")
 	eventually(t, "denial", func() error {

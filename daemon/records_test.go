@@ -35,12 +35,18 @@ func TestRecords(t *testing.T) {
 	pooled, err := web.dial(cart.v4, 8080)
 	n.must(err)
 	defer pooled.Close()
-	n.soon("the first connection", func() bool { return counted("shop/web-1", "allow", 0) > 0 })
+	n.soon("the first connection", func() (any, bool) {
+		got := counted("shop/web-1", "allow", 0)
+		return got, got > 0
+	})
 	for range 20 {
 		n.must(web.reaches(cart.v4, 8080))
 	}
 	n.must(bad.isDenied(cart.v4, 8080))
-	n.soon("the denial with its change", func() bool { return counted("shop/bad-1", "deny", closed) > 0 })
+	n.soon("the denial with its change", func() (any, bool) {
+		got := counted("shop/bad-1", "deny", closed)
+		return got, got > 0
+	})
 
 	graph, err := d.client.Graph(ctx)
 	n.must(err)

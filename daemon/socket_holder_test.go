@@ -85,7 +85,10 @@ func TestHolder(t *testing.T) {
 	for range 4 {
 		d.kill()
 		was := tries.Load()
-		n.soon("he tries meanwhile", func() bool { return tries.Load() >= was+6 })
+		n.soon("he tries meanwhile", func() (any, bool) {
+			got := tries.Load()
+			return got, got >= was+6
+		})
 		if out, err := exec.Command("ip", "netns", "exec", cart.nsName, "nft", "list", "table", "inet", "bulkhead").CombinedOutput(); err != nil {
 			t.Errorf("the rules are gone while the daemon is away: %s", out)
 		}

@@ -25,7 +25,7 @@ func (n *node) in(ns string, argv ...string) string {
 }
 
 // soon waits for a condition, and says how long it took.
-func (n *node) soon(what string, f func() bool) {
+func (n *node) soon(what string, f func() (seen any, done bool)) {
 	n.t.Helper()
 	began := time.Now()
 	wait.Until(n.t, what, f)
@@ -53,9 +53,13 @@ func TestLateInterfaces(t *testing.T) {
 	}
 
 	web.wire("eth2", "veth902", mustAddr("10.88.9.2"), mustAddr("fd00:88::902"))
-	n.soon("an interface without ADD is guarded", func() bool { return strings.Contains(tables(n.name), "netdev bulkhead-veth902") })
-	n.soon("with its address", func() bool {
-		return strings.Contains(n.in(n.name, "nft", "list", "table", "netdev", "bulkhead-veth902"), "10.88.9.2")
+	n.soon("an interface without ADD is guarded", func() (any, bool) {
+		got := tables(n.name)
+		return got, strings.Contains(got, "netdev bulkhead-veth902")
+	})
+	n.soon("with its address", func() (any, bool) {
+		got := n.in(n.name, "nft", "list", "table", "netdev", "bulkhead-veth902")
+		return got, strings.Contains(got, "10.88.9.2")
 	})
 	d.wantAlert(alert.Tamper, "the interface", func(a alert.Alert) bool { return strings.Contains(a.Reason, "interface eth2 (veth) was added") })
 	n.in(web.nsName, "ip", "addr", "add", "10.88.9.77/24", "dev", "eth2")
@@ -64,12 +68,18 @@ func TestLateInterfaces(t *testing.T) {
 		t.Errorf("an address that the container added later may send:\n%s", list)
 	}
 	n.in(n.name, "ip", "link", "del", "veth902")
-	n.soon("its guard goes with it", func() bool { return !strings.Contains(tables(n.name), "veth902") })
+	n.soon("its guard goes with it", func() (any, bool) {
+		got := tables(n.name)
+		return got, !strings.Contains(got, "veth902")
+	})
 
 	n.in(n.name, "ip", "link", "add", "mv9", "link", "br0", "type", "macvlan", "mode", "bridge")
 	n.in(n.name, "ip", "link", "set", "mv9", "netns", web.nsName)
 	n.in(web.nsName, "ip", "link", "set", "mv9", "up")
-	n.soon("without an end on the host the chain is inside", func() bool { return strings.Contains(tables(web.nsName), "netdev bulkhead-mv9") })
+	n.soon("without an end on the host the chain is inside", func() (any, bool) {
+		got := tables(web.nsName)
+		return got, strings.Contains(got, "netdev bulkhead-mv9")
+	})
 	d.wantAlert(alert.Tamper, "the gap", func(a alert.Alert) bool {
 		return strings.Contains(a.Reason, "interface mv9 has no end on the host") && a.Severity == alert.Medium
 	})
@@ -80,9 +90,15 @@ func TestLateInterfaces(t *testing.T) {
 	}
 	// Renaming it does not shake the chain off.
 	n.in(web.nsName, "ip", "link", "set", "mv9", "name", "evil9")
-	n.soon("the chain follows the interface", func() bool { return strings.Contains(tables(web.nsName), "netdev bulkhead-evil9") })
+	n.soon("the chain follows the interface", func() (any, bool) {
+		got := tables(web.nsName)
+		return got, strings.Contains(got, "netdev bulkhead-evil9")
+	})
 	n.in(web.nsName, "ip", "link", "del", "evil9")
-	n.soon("it goes with it", func() bool { return !strings.Contains(tables(web.nsName), "evil9") })
+	n.soon("it goes with it", func() (any, bool) {
+		got := tables(web.nsName)
+		return got, !strings.Contains(got, "evil9")
+	})
 	// What is left can be changed all the same.
 	d.apply("", api.File{Name: "cart.yaml", Data: fixture.CartOnly})
 	rows, err := d.client.Workloads(ctx)
@@ -113,8 +129,9 @@ func TestTakeoverWhileDown(t *testing.T) {
 	t.Cleanup(func() { _ = in.Close(); _ = foreignOwner.Wait() })
 	_, err = fmt.Fprintln(in, "add table inet bulkhead { flags owner; }")
 	n.must(err)
-	n.soon("the table has a foreign owner", func() bool {
-		return exec.Command("ip", "netns", "exec", cart.nsName, "nft", "list", "table", "inet", "bulkhead").Run() == nil
+	n.soon("the table has a foreign owner", func() (any, bool) {
+		out, err := exec.Command("ip", "netns", "exec", cart.nsName, "nft", "list", "table", "inet", "bulkhead").CombinedOutput()
+		return string(out), err == nil
 	})
 	d = n.start(lines...)
 	d.wantAlert(alert.Tamper, "the seizure", func(a alert.Alert) bool {
@@ -170,9 +187,9 @@ func TestRenamedHostEnd(t *testing.T) {
 		t.Fatal("the guard does not stop a frame of a false sender: the rest would prove nothing")
 	}
 	n.in(n.name, "ip", "link", "set", old, "name", "renamed0")
-	n.soon("its guard follows", func() bool {
+	n.soon("its guard follows", func() (any, bool) {
 		list := n.in(n.name, "nft", "list", "tables")
-		return strings.Contains(list, "bulkhead-renamed0") && !strings.Contains(list, "bulkhead-"+old)
+		return list, strings.Contains(list, "bulkhead-renamed0") && !strings.Contains(list, "bulkhead-"+old)
 	})
 	if !spoofed("renamed0") {
 		t.Error("the guard does not stop frames any more")

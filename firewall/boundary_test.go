@@ -55,8 +55,8 @@ func TestGuestResponsesAcrossEnforce(t *testing.T) {
 	// As with a virtual machine, the workload's own table does not see the request.
 	kerneltest.Load(t, server.path, "table inet guest { chain pre { type filter hook prerouting priority 0; udp dport 5000 counter drop; }; }\n")
 	kerneltest.Send(t, client.path, netip.AddrPortFrom(server.v4, 5000).String(), 1)
-	wait.Until(t, "the request arrives", func() bool {
-		return strings.Contains(kerneltest.In(t, server.path, "nft", "list", "table", "inet", "guest"), "packets 1")
+	wait.Text(t, "the request arrives", "packets 1", func() string {
+		return kerneltest.In(t, server.path, "nft", "list", "table", "inet", "guest")
 	})
 	server.apply(t, policy.Enforce, egress())
 	if got := kerneltest.In(t, node.path, "nft", "list", "set", "netdev", GuardPrefix+server.ifc.Host, "served4"); !strings.Contains(got, ". 5000") {

@@ -83,7 +83,10 @@ func (s *stream) end(t testing.TB) {
 func (s *stream) wait(t testing.TB, n int64) {
 	t.Helper()
 	until := s.count.Load() + n
-	wait.Until(t, "more messages on stream "+s.name, func() bool { return s.count.Load() >= until })
+	wait.Until(t, "more messages on stream "+s.name, func() (any, bool) {
+		got := s.count.Load()
+		return got, got >= until
+	})
 }
 
 func startStreams(t testing.TB, client, server *testWorkload) []*stream {

@@ -462,5 +462,8 @@ func testDenyLeaksNothing(t *testing.T, restarts bool) {
 	if _, err := from.WriteToUDPAddrPort([]byte("hello"), netip.AddrPortFrom(server.v4, 99)); err != nil {
 		t.Fatal(err)
 	}
-	wait.Until(t, "it arrives when it is allowed", func() bool { return arrived.Load() > 0 })
+	wait.Until(t, "it arrives when it is allowed", func() (any, bool) {
+		got := arrived.Load()
+		return got, got > 0
+	})
 }

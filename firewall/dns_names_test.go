@@ -311,7 +311,10 @@ func TestForgedAnswers(t *testing.T) {
 	if _, err := tun.Write(rawUDP(l.resolver.v4, l.client.v4, uint16(port), forged)); err != nil {
 		t.Fatal(err)
 	}
-	wait.Until(t, "the injected packet in the queue", func() bool { return l.answers.Stats().Unseen != unseen })
+	wait.Until(t, "the injected packet in the queue", func() (any, bool) {
+		got := l.answers.Stats().Unseen
+		return got, got != unseen
+	})
 	learned("root inside the namespace")
 
 	// A response over loopback, which any process with CAP_NET_RAW can send.

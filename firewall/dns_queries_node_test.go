@@ -191,9 +191,9 @@ func TestSharedQueryFilterRemovesWorkloads(t *testing.T) {
 				if err := s.pods[0].ns.Remove(); err != nil {
 					t.Fatal(err)
 				}
-				wait.Until(t, "the states of the first list are freed", func() bool {
+				wait.Until(t, "the states of the first list are freed", func() (any, bool) {
 					_, err := s.guards.Sweep(nil)
-					return err == nil && edges() < withBoth
+					return []any{edges(), err}, err == nil && edges() < withBoth
 				})
 			})
 			if rules := s.nft(t, "list ruleset"); strings.Contains(rules, s.pods[0].ifc.Host) {

@@ -87,7 +87,7 @@ func TestFrozenReader(t *testing.T) {
 		if l.resolves(c, 1, false) {
 			t.Fatal("the first answer did not wait")
 		}
-		wait.Until(t, "answers bypass the queue", func() bool { return l.resolves(c, 1, false) })
+		wait.Until(t, "answers bypass the queue", func() (any, bool) { return l.answers.Stats(), l.resolves(c, 1, false) })
 		if !l.resolves(l.socket(), 2, true) || l.connects(l.host(2), false) {
 			t.Fatal("want an answer that allows nothing yet")
 		}
@@ -98,7 +98,7 @@ func TestFrozenReader(t *testing.T) {
 		if !l.connects(l.host(2), true) || l.connects(l.host(3), false) {
 			t.Fatal("want exactly the bypassed answer to be learned")
 		}
-		wait.Until(t, "the watchdog is reset", func() bool { return !l.unconfirmed() })
+		wait.Until(t, "the watchdog is reset", func() (any, bool) { return l.answers.Stats(), !l.unconfirmed() })
 		l.freeze()
 		if l.resolves(l.socket(), 3, false) {
 			t.Error("answers do not wait again")
@@ -116,12 +116,12 @@ func TestFullAnswerQueue(t *testing.T) {
 		}
 		l.read()
 		resume, c := l.freeze(), l.socket()
-		wait.Until(t, "the queue is full", func() bool {
+		wait.Until(t, "the queue is full", func() (any, bool) {
 			_ = c.SetDeadline(deadline(true))
 			for range dnsgate.AnswersWaiting / 8 {
 				_, _ = c.Write(dnsQuery(1, "h1.example.com", dnsmessage.TypeA))
 			}
-			return l.resolves(c, 1, false)
+			return l.answers.Stats(), l.resolves(c, 1, false)
 		})
 		if !l.resolves(l.socket(), 2, true) {
 			t.Fatal("no answer")

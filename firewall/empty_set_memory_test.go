@@ -32,7 +32,10 @@ func emptySetsAreSmall(t *testing.T, older bool) {
 		}
 	}
 	// The kernel frees the buckets asynchronously.
-	wait.Until(t, "kernel memory of empty sets", func() bool { return kernelBytes(t)-before < workloads*most })
+	wait.Until(t, "kernel memory of empty sets", func() (any, bool) {
+		got := kernelBytes(t) - before
+		return got, got < workloads*most
+	})
 	t.Logf("%d KiB for a workload", (kernelBytes(t)-before)/workloads>>10)
 }
 

@@ -82,7 +82,10 @@ func (w *testWorkload) listen(t testing.TB, to netip.AddrPort) *talker {
 func (k *talker) more(t testing.TB) {
 	t.Helper()
 	had := k.got.Count()
-	wait.Until(t, fmt.Sprintf("%s: more comes after %d messages", k.conn.LocalAddr(), had), func() bool { return k.got.Count() >= had+5 })
+	wait.Until(t, fmt.Sprintf("%s: more comes after %d messages", k.conn.LocalAddr(), had), func() (any, bool) {
+		got := k.got.Count()
+		return got, got >= had+5
+	})
 }
 
 // talkUDP makes the client send one UDP request, to which the server responds with an endless stream.
@@ -227,7 +230,10 @@ func TestCutHalfOpen(t *testing.T) {
 		}
 		return n
 	}
-	wait.Until(t, "both handshakes are half done", func() bool { return half() == 2 })
+	wait.Until(t, "both handshakes are half done", func() (any, bool) {
+		got := half()
+		return got, got == 2
+	})
 	server.apply(t, policy.Enforce, both(egress(), ingress()))
 	if n := half(); n != 0 {
 		t.Errorf("%d half-open connections are left", n)

@@ -116,7 +116,7 @@ func (w *testWorkload) close(t testing.TB) {
 	}
 	for path, port := range ports {
 		row := regexp.MustCompile(fmt.Sprintf(` %d +%d `, unix.NETLINK_NETFILTER, port))
-		wait.Until(t, "our socket is closed", func() bool {
+		wait.Until(t, "our socket is closed", func() (any, bool) {
 			var list []byte
 			err := netns.Enter(path, func() (err error) {
 				list, err = os.ReadFile("/proc/thread-self/net/netlink")
@@ -125,7 +125,7 @@ func (w *testWorkload) close(t testing.TB) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			return !row.Match(list)
+			return string(list), !row.Match(list)
 		})
 	}
 }

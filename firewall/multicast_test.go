@@ -5,7 +5,6 @@ import (
 	"net"
 	"net/netip"
 	"strconv"
-	"strings"
 	"testing"
 
 	"golang.org/x/sys/unix"
@@ -58,8 +57,8 @@ func TestMulticast(t *testing.T) {
 			for _, address := range []string{"239.6.7.8", "ff05::678"} {
 				group := netip.AddrPortFrom(netip.MustParseAddr(address), 53)
 				own := member.join(t, group)
-				wait.Until(t, "the bridge has the membership", func() bool {
-					return strings.Contains(kerneltest.In(t, node.path, "bridge", "mdb"), member.ifc.Host+" grp "+address)
+				wait.Text(t, "the bridge has the membership", member.ifc.Host+" grp "+address, func() string {
+					return kerneltest.In(t, node.path, "bridge", "mdb")
 				})
 				for i, sender := range []*net.UDPConn{own, friend.join(t, group), stranger.join(t, group)} {
 					text, want := strconv.Itoa(i), i < 2

@@ -171,11 +171,12 @@ func TestNodeFilterPathMTU(t *testing.T) {
 	kerneltest.In(t, l.client.path, "nft", "table inet router { chain in { type filter hook input priority 0; udp sport 53 reject; }; }")
 	kerneltest.In(t, l.server.path, "nft", "table inet count { counter v4 {}; counter v6 {}; chain in { type filter hook input priority 0; "+
 		"icmp type destination-unreachable counter name v4; icmpv6 type destination-unreachable counter name v6; }; }")
-	wait.Until(t, "the server receives the errors", func() bool {
+	wait.Until(t, "the server receives the errors", func() (any, bool) {
 		for _, v6 := range []bool{false, true} {
 			probes[1].try(l.client, l.vip, v6, kerneltest.Patience(false))
 		}
-		return !strings.Contains(kerneltest.In(t, l.server.path, "nft", "list", "counters"), "packets 0 ")
+		got := kerneltest.In(t, l.server.path, "nft", "list", "counters")
+		return got, !strings.Contains(got, "packets 0 ")
 	})
 }
 

@@ -94,12 +94,12 @@ func TestResponsesRenewRequests(t *testing.T) {
 				return out
 			}
 			requested := time.Now()
-			wait.Until(t, "every record outlasts the request", func() bool {
+			wait.Until(t, "every record outlasts the request", func() (any, bool) {
 				if !delivered(server, client, netip.AddrPortFrom(viewer.v4, clientPort), true) {
 					t.Fatal("no response")
 				}
 				ends := slices.Collect(maps.Values(expiries()))
-				return len(ends) == 2+i && slices.MinFunc(ends, time.Time.Compare).After(requested.Add(UDPTimeout*time.Second+50*time.Millisecond))
+				return ends, len(ends) == 2+i && slices.MinFunc(ends, time.Time.Compare).After(requested.Add(UDPTimeout*time.Second+50*time.Millisecond))
 			})
 		}
 	}

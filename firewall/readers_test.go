@@ -115,7 +115,10 @@ func TestReadersShareAGoroutine(t *testing.T) {
 		}
 	}
 	for i := range paths {
-		wait.Until(t, "records of "+paths[i], func() bool { return sink.count(fmt.Sprint(i)) == 3 })
+		wait.Until(t, "records of "+paths[i], func() (any, bool) {
+			got := sink.count(fmt.Sprint(i))
+			return got, got == 3
+		})
 	}
 	if n := runtime.NumGoroutine(); n > before {
 		t.Errorf("%d goroutines for %d logs", n-before, len(paths))
@@ -149,28 +152,37 @@ func TestReadersAreFair(t *testing.T) {
 			}
 		}
 	}()
-	wait.Until(t, "the flood has had its share", func() bool { return flood.Stats().Held > 0 })
+	wait.Until(t, "the flood has had its share", func() (any, bool) {
+		got := flood.Stats().Held
+		return got, got > 0
+	})
 	start := time.Now()
 	for i := range uint64(50) {
 		kerneltest.Send(t, honest, "127.0.0.1:53", 1)
-		wait.Until(t, "an honest record under flood", func() bool { return sink.count("honest") > i })
+		wait.Until(t, "an honest record under flood", func() (any, bool) {
+			got := sink.count("honest")
+			return got, got > i
+		})
 	}
 	took := time.Since(start)
-	wait.Until(t, "the flood loses", func() bool { return flood.Stats().Lost > 0 })
+	wait.Until(t, "the flood loses", func() (any, bool) {
+		got := flood.Stats().Lost
+		return got, got > 0
+	})
 	calm()
 	if s := quiet.Stats(); s.Lost != 0 || s.Overruns != 0 || s.Records != 50 {
 		t.Errorf("honest log: %+v", s)
 	}
 	var s ReaderStats
 	logged := uint64(0)
-	wait.Until(t, "every message of the flood is accounted for", func() bool {
+	wait.Until(t, "every message of the flood is accounted for", func() (any, bool) {
 		kerneltest.Connect(t, flooder, "127.0.0.1:80") // the next sequence number reveals the final losses
 		logged = kerneltest.Counters(t, flooder)
 		wait.Within(500*time.Millisecond, func() bool {
 			s = flood.Stats()
 			return s.Records+s.Lost >= logged
 		})
-		return s.Records+s.Lost == logged
+		return []any{s, logged}, s.Records+s.Lost == logged
 	})
 	t.Logf("50 honest records, one after the other, took %v; the flood: %d logged, %+v", took, logged, s)
 }
@@ -238,14 +250,14 @@ func TestReadersRefuseForgedRules(t *testing.T) {
 	kerneltest.Run(t, "ip", "netns", "exec", filepath.Base(path), "busybox", "ping", "-c1", "-W1", "10.1.0.9")
 	kerneltest.Run(t, "ip", "netns", "exec", filepath.Base(path), "busybox", "ping", "-c1", "-W1", "fd00::9")
 	want := []string{"TCP/80", "TCP/81", "UDP/53", "UDP/53", "ICMP/8", "ICMPv6/128"}
-	wait.Until(t, "honest records", func() bool {
+	wait.Until(t, "honest records", func() (any, bool) {
 		text := recordText(sink.all())
 		for _, w := range want {
 			if !strings.Contains(text, w) {
-				return false
+				return text, false
 			}
 		}
-		return true
+		return text, true
 	})
 	if s := r.Stats(); s.Forged != 0 || s.Doubtful != 0 {
 		t.Errorf("honest records: %+v\n%s", s, recordText(sink.all()))
@@ -265,7 +277,10 @@ table ip evil {
 	for range 4 { // to an unused address of the test network; the packet is dropped
 		kerneltest.Send(t, path, "10.1.0.77:53", 1)
 	}
-	wait.Until(t, "forged records are counted", func() bool { return r.Stats().Forged == 12 })
+	wait.Until(t, "forged records are counted", func() (any, bool) {
+		got := r.Stats().Forged
+		return got, got == 12
+	})
 	if got := sink.all(); len(got) != honest {
 		t.Errorf("forged records were handed on:\n%s", recordText(got[honest:]))
 	}

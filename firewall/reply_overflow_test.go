@@ -277,9 +277,9 @@ func TestReclaimReplies(t *testing.T) {
 		for _, c := range open[1 : crowdSize-1] {
 			c.Close()
 		}
-		wait.Until(l.T, "the connections are closed", func() bool {
+		wait.Until(l.T, "the connections are closed", func() (any, bool) {
 			sockets, err := l.pod.ns.sockets()
-			return err == nil && len(sockets.Open) == 2
+			return []any{sockets, err}, err == nil && len(sockets.Open) == 2
 		})
 		if lasting, clients := l.reclaim(), l.elements("served"); lasting != 0 || clients != 2 {
 			l.Fatalf("%d ports stay in fallback and %d clients are recorded, want 0 and 2", lasting, clients)

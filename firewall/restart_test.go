@@ -191,9 +191,9 @@ func TestNamespaceGone(t *testing.T) {
 		t.Errorf("Apply after Remove: %v; want os.ErrClosed", err)
 	}
 	// The kernel deletes the veth when the last reference to the namespace is closed.
-	wait.Until(t, "the namespace is released", func() bool {
+	wait.Until(t, "the namespace is released", func() (any, bool) {
 		_, err := commandIn(node.path, "ip", "link", "show", "gone0")
-		return err != nil
+		return "the link", err != nil
 	})
 }
 

@@ -35,7 +35,10 @@ func wantTraffic(t *testing.T, when string, client, server *testWorkload, want b
 func (w *testWorkload) stop(t *testing.T) {
 	t.Helper()
 	w.close(t)
-	wait.Until(t, "the owned table is deleted", func() bool { return !strings.Contains(w.tables(t), " "+TableName+"\n") })
+	wait.Until(t, "the owned table is deleted", func() (any, bool) {
+		got := w.tables(t)
+		return got, !strings.Contains(got, " "+TableName+"\n")
+	})
 	w.ns = nil
 }
 

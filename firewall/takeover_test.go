@@ -152,7 +152,7 @@ func TestTableTakeover(t *testing.T) {
 				t.Error("what is denied got through")
 			}
 			// Flow records are confirmed and counted in whichever table has our rules.
-			wait.Until(t, "the record of what was denied", func() bool { return strings.Contains(recordText(sink.all()), "TCP/80") })
+			wait.Text(t, "the record of what was denied", "TCP/80", func() string { return recordText(sink.all()) })
 			if s := reader.Stats(); s.Forged != 0 || s.Doubtful != 0 {
 				t.Errorf("records of our own rules: %+v", s)
 			}

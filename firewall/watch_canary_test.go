@@ -47,7 +47,7 @@ func TestWatchCanary(t *testing.T) {
 		if e.What != c.what {
 			t.Logf("%s: %s", c.command, e.What)
 		}
-		wait.Until(t, c.command+": the canary table is laid again", func() bool { return strings.Contains(list(), CanaryTable) })
+		wait.Text(t, c.command+": the canary table is laid again", CanaryTable, list)
 		if !strings.Contains(list(), "inet bulkhead\n") {
 			t.Errorf("%s: our table is gone", c.command)
 		}
@@ -131,11 +131,11 @@ func TestCanaryTaken(t *testing.T) {
 	if err := foreignOwner.Close(); err != nil { // this deletes the table
 		t.Fatal(err)
 	}
-	wait.Until(t, "the canary table", func() bool {
+	wait.Text(t, "the canary table", nswatch.CanaryComment, func() string {
 		if err := ev.Look(); err != nil {
 			t.Fatal(err)
 		}
-		return strings.Contains(kerneltest.In(t, path, "nft", "list", "ruleset"), nswatch.CanaryComment)
+		return kerneltest.In(t, path, "nft", "list", "ruleset")
 	})
 }
 

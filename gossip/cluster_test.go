@@ -47,26 +47,26 @@ func TestFiveNodes(t *testing.T) {
 	for i := 1; i < 5; i++ {
 		nodes = append(nodes, startNode(t, fmt.Sprintf("n%d", i), "shop", keys, nodes[0].address()))
 	}
-	wait.Until(t, "five members", func() bool {
+	wait.Until(t, "five members", func() (any, bool) {
 		for _, n := range nodes {
 			if len(n.Members()) != 5 {
-				return false
+				return n.Members(), false
 			}
 		}
-		return true
+		return nil, true
 	})
 	for _, size := range []int{100, 5000, 300_000} {
 		key := fmt.Sprintf("p%d", size)
 		if _, err := nodes[1].State.Set("policy", key, make([]byte, size)); err != nil {
 			t.Fatal(err)
 		}
-		took := timed(t, key+" everywhere", func() bool {
+		took := timed(t, key+" everywhere", func() (any, bool) {
 			for _, n := range nodes {
 				if r, ok := n.State.Get("policy", key); !ok || len(r.Value) != size {
-					return false
+					return len(r.Value), false
 				}
 			}
-			return true
+			return nil, true
 		})
 		t.Logf("a policy of %d bytes: %s", size, took.Round(time.Millisecond))
 	}
@@ -75,28 +75,32 @@ func TestFiveNodes(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	took := timed(t, "200 endpoints everywhere", func() bool {
+	took := timed(t, "200 endpoints everywhere", func() (any, bool) {
 		for _, n := range nodes {
 			if len(n.State.Entries("n2", Endpoints)) != 200 {
-				return false
+				return len(n.State.Entries("n2", Endpoints)), false
 			}
 		}
-		return true
+		return nil, true
 	})
 	t.Logf("200 endpoints: %s", took.Round(time.Millisecond))
 	for _, n := range nodes {
 		t.Log(n.config.Node, n.counts.Refused.Load(), n.counts.Overflow.Load(), n.counts.Unsent.Load())
 	}
 	late := startNode(t, "late", "shop", keys, nodes[3].address())
-	took = timed(t, "the late node has all", func() bool {
+	took = timed(t, "the late node has all", func() (any, bool) {
 		_, ok := late.State.Get("policy", "p5000")
-		return ok && len(late.State.Entries("n2", Endpoints)) == 200
+		endpoints := len(late.State.Entries("n2", Endpoints))
+		return []any{ok, endpoints}, ok && endpoints == 200
 	})
 	t.Logf("a late node: %s", took.Round(time.Millisecond))
 	if err := nodes[2].Leave(context.Background()); err != nil {
 		t.Fatal(err)
 	}
-	wait.Until(t, "n2's endpoints are gone", func() bool { return len(nodes[4].State.Entries("n2", Endpoints)) == 0 })
+	wait.Until(t, "n2's endpoints are gone", func() (any, bool) {
+		got := nodes[4].State.Entries("n2", Endpoints)
+		return got, len(got) == 0
+	})
 }
 
 // A node with a different encryption key or cluster name does not become a member.
@@ -105,7 +109,9 @@ func TestUnknownNodes(t *testing.T) {
 	b := startNode(t, "b", "shop", [][]byte{secret(2)}, a.address())
 	c := startNode(t, "c", "other", [][]byte{secret(1)}, a.address())
 	d := startNode(t, "d", "shop", [][]byte{secret(1)}, a.address())
-	wait.Until(t, "a and d meet", func() bool { return len(a.Members()) == 2 && len(d.Members()) == 2 })
+	wait.Until(t, "a and d meet", func() (any, bool) {
+		return []any{a.Members(), d.Members()}, len(a.Members()) == 2 && len(d.Members()) == 2
+	})
 	if _, err := b.State.Set("policy", "p", []byte("x")); err != nil {
 		t.Fatal(err)
 	}
@@ -127,13 +133,19 @@ func TestImpostor(t *testing.T) {
 	if _, err := b.State.Write(Endpoints, Entry{Key: "pod", Value: []byte("true")}); err != nil {
 		t.Fatal(err)
 	}
-	wait.Until(t, "a knows b's pod", func() bool { return len(a.State.Entries("b", Endpoints)) == 1 })
+	wait.Until(t, "a knows b's pod", func() (any, bool) {
+		got := a.State.Entries("b", Endpoints)
+		return got, len(got) == 1
+	})
 	_ = b.Close()
 	impostor := startNode(t, "b", "shop", keys, a.address())
 	if _, err := impostor.State.Write(Endpoints, Entry{Key: "pod", Value: []byte("lie")}); err != nil {
 		t.Fatal(err)
 	}
-	wait.Until(t, "the impostor is refused", func() bool { return a.counts.Refused.Load() > 0 })
+	wait.Until(t, "the impostor is refused", func() (any, bool) {
+		got := a.counts.Refused.Load()
+		return got, got > 0
+	})
 	time.Sleep(300 * time.Millisecond)
 	if e := a.State.Entries("b", Endpoints); len(e) != 1 || string(e[0].Value) != "true" {
 		t.Errorf("a believes %q", e)
@@ -141,7 +153,7 @@ func TestImpostor(t *testing.T) {
 }
 
 // timed waits for a condition and returns how long that took.
-func timed(t testing.TB, what string, done func() bool) time.Duration {
+func timed(t testing.TB, what string, done func() (seen any, done bool)) time.Duration {
 	t.Helper()
 	start := time.Now()
 	wait.Until(t, what, done)

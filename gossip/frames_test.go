@@ -60,5 +60,7 @@ func TestHeaderClaims(t *testing.T) {
 		})
 	}
 	b := startNode(t, "b", "shop", nil, a.address())
-	wait.Until(t, "another node joins", func() bool { return len(a.Members()) == 2 && len(b.Members()) == 2 })
+	wait.Until(t, "another node joins", func() (any, bool) {
+		return []any{a.Members(), b.Members()}, len(a.Members()) == 2 && len(b.Members()) == 2
+	})
 }

@@ -61,13 +61,13 @@ func startEncrypted(t *testing.T, n int, key []byte) (nodes []*Cluster, stored f
 		t.Cleanup(func() { _ = g.Close() })
 		nodes = append(nodes, g)
 	}
-	wait.Until(t, "all members everywhere", func() bool {
+	wait.Until(t, "all members everywhere", func() (any, bool) {
 		for _, g := range nodes {
 			if g.alive.Load() != int64(n) {
-				return false
+				return g.Members(), false
 			}
 		}
-		return true
+		return nil, true
 	})
 	return nodes, func(i int) [][]byte {
 		mu.Lock()
@@ -112,13 +112,13 @@ func TestKeyRotation(t *testing.T) {
 	}
 	close(end)
 	n := <-written
-	wait.Until(t, "all writes everywhere", func() bool {
+	wait.Until(t, "all writes everywhere", func() (any, bool) {
 		for _, g := range nodes {
 			if len(g.State.List("policy")) != n {
-				return false
+				return g.State.List("policy"), false
 			}
 		}
-		return true
+		return nil, true
 	})
 	states, err := nodes[0].Keys(ctx)
 	if err != nil || len(states) != 4 {
@@ -162,7 +162,7 @@ func TestKeyRefused(t *testing.T) {
 	if err := nodes[2].Close(); err != nil {
 		t.Fatal(err)
 	}
-	wait.Until(t, "n2 is dead", func() bool { return nodes[0].member("n2") == nil })
+	wait.Until(t, "n2 is dead", func() (any, bool) { return nodes[0].Members(), nodes[0].member("n2") == nil })
 	_, err = nodes[0].InstallKey(ctx, fresh)
 	wants("a node away", err, `"n2"`)
 	_, err = nodes[0].UseKey(ctx, Fingerprint(fresh))

@@ -80,9 +80,13 @@ func TestPartitionHeals(t *testing.T) {
 	var cut atomic.Bool
 	a := startCable(t, "a", &cut, nil)
 	b := startCable(t, "b", &cut, nil, a.address())
-	wait.Until(t, "two members", func() bool { return a.alive.Load() == 2 && b.alive.Load() == 2 })
+	wait.Until(t, "two members", func() (any, bool) {
+		return []any{a.Members(), b.Members()}, a.alive.Load() == 2 && b.alive.Load() == 2
+	})
 	cut.Store(true)
-	wait.Until(t, "each takes the other for dead", func() bool { return a.member("b") == nil && b.member("a") == nil })
+	wait.Until(t, "each takes the other for dead", func() (any, bool) {
+		return []any{a.Members(), b.Members()}, a.member("b") == nil && b.member("a") == nil
+	})
 	time.Sleep(100 * time.Millisecond) // longer than memberlist gossips to dead nodes
 	for _, g := range []*Cluster{a, b} {
 		if _, err := g.State.Set("policy", "of "+g.config.Node, []byte("x")); err != nil {
@@ -94,8 +98,8 @@ func TestPartitionHeals(t *testing.T) {
 	}
 	cut.Store(false)
 	healed := time.Now()
-	wait.Until(t, "they agree again", func() bool {
-		return a.alive.Load() == 2 && b.alive.Load() == 2 && bytes.Equal(a.State.Summary(), b.State.Summary())
+	wait.Until(t, "they agree again", func() (any, bool) {
+		return []any{a.Members(), b.Members(), a.State.Summary(), b.State.Summary()}, a.alive.Load() == 2 && b.alive.Load() == 2 && bytes.Equal(a.State.Summary(), b.State.Summary())
 	})
 	t.Logf("agreed %s after the cable was back", time.Since(healed).Round(time.Millisecond))
 	for _, g := range []*Cluster{a, b} {
@@ -119,23 +123,23 @@ func TestOnTheWire(t *testing.T) {
 	}
 	a := startCable(t, "a", &atomic.Bool{}, tap)
 	b := startCable(t, "b", &atomic.Bool{}, nil, a.address())
-	wait.Until(t, "two members", func() bool { return a.alive.Load() == 2 && b.alive.Load() == 2 })
+	wait.Until(t, "two members", func() (any, bool) {
+		return []any{a.Members(), b.Members()}, a.alive.Load() == 2 && b.alive.Load() == 2
+	})
 	const secret = "nobody may read that cart talks to the bank"
 	if _, err := a.State.Set("policy", "cart", []byte(secret)); err != nil {
 		t.Fatal(err)
 	}
-	has := func(want string) func() bool {
-		return func() bool { r, _ := b.State.Get("policy", "cart"); return string(r.Value) == want }
-	}
-	wait.Until(t, "b has it", has(secret))
+	value := func() string { r, _ := b.State.Get("policy", "cart"); return string(r.Value) }
+	wait.Equal(t, "b has it", secret, value)
 	if _, err := a.State.Set("policy", "cart", []byte("now another")); err != nil {
 		t.Fatal(err)
 	}
-	wait.Until(t, "b has what came later", has("now another"))
-	wait.Until(t, "some packets are caught", func() bool {
+	wait.Equal(t, "b has what came later", "now another", value)
+	wait.Until(t, "some packets are caught", func() (any, bool) {
 		mu.Lock()
 		defer mu.Unlock()
-		return len(caught) >= 5
+		return len(caught), len(caught) >= 5
 	})
 	mu.Lock()
 	packets, to := caught, target
@@ -161,7 +165,10 @@ func TestOnTheWire(t *testing.T) {
 	if _, err := a.State.Set("policy", "after", []byte("x")); err != nil {
 		t.Fatal(err)
 	}
-	wait.Until(t, "b heard it all", func() bool { _, ok := b.State.Get("policy", "after"); return ok })
+	wait.Until(t, "b heard it all", func() (any, bool) {
+		_, ok := b.State.Get("policy", "after")
+		return b.State.List("policy"), ok
+	})
 	if !has("now another")() || b.alive.Load() != 2 || b.counts.Refused.Load() != 0 {
 		t.Errorf("it did something: %d members, %d refused", b.alive.Load(), b.counts.Refused.Load())
 	}

@@ -76,7 +76,9 @@ func TestRogueMember(t *testing.T) {
 	n1 := startWary(t, "n1", &raised)
 	n2 := startWary(t, "n2", &alarmLog{}, n1.address())
 	rogue := startWary(t, "rogue", nil, n1.address())
-	wait.Until(t, "three members", func() bool { return n1.alive.Load() == 3 && n2.alive.Load() == 3 && rogue.alive.Load() == 3 })
+	wait.Until(t, "three members", func() (any, bool) {
+		return []any{n1.Members(), n2.Members(), rogue.Members()}, n1.alive.Load() == 3 && n2.alive.Load() == 3 && rogue.alive.Load() == 3
+	})
 	write := func(g *Cluster, key, value string) {
 		t.Helper()
 		if _, err := g.State.Write(Endpoints, Entry{Key: key, Value: []byte(value)}); err != nil {
@@ -84,14 +86,20 @@ func TestRogueMember(t *testing.T) {
 		}
 	}
 	write(n2, "web", "first")
-	wait.Until(t, "n2's workload at the rogue's", func() bool { _, ok := rogue.State.Entry("n2", Endpoints, "web"); return ok })
+	wait.Until(t, "n2's workload at the rogue's", func() (any, bool) {
+		_, ok := rogue.State.Entry("n2", Endpoints, "web")
+		return rogue.State.Entries("n2", Endpoints), ok
+	})
 	rogue.State.mu.Lock()
 	old := rogue.State.states[stateID{"n2", Endpoints}].contents(allBuckets) // an earlier state of n2, with a valid signature
 	rogue.State.mu.Unlock()
 	if _, err := n2.State.Set("policy", "p", []byte("signed 1 old")); err != nil {
 		t.Fatal(err)
 	}
-	wait.Until(t, "the old policy at the rogue's", func() bool { _, ok := rogue.State.Get("policy", "p"); return ok })
+	wait.Until(t, "the old policy at the rogue's", func() (any, bool) {
+		_, ok := rogue.State.Get("policy", "p")
+		return rogue.State.List("policy"), ok
+	})
 	if _, err := n2.State.Set("policy", "p", []byte("signed 2 new")); err != nil {
 		t.Fatal(err)
 	}
@@ -101,7 +109,7 @@ func TestRogueMember(t *testing.T) {
 		e, _ := n1.State.Entry("n2", Endpoints, "web")
 		return string(r.Value) == "signed 2 new" && string(e) == "second" && bytes.Equal(n1.State.Summary(), n2.State.Summary())
 	}
-	wait.Until(t, "all agree", settled)
+	wait.Until(t, "all agree", func() (any, bool) { return []any{n1.State.Summary(), n2.State.Summary()}, settled() })
 	before := n1.State.Summary()
 
 	send := func(from string, messages ...[]byte) {
@@ -154,7 +162,10 @@ func TestRogueMember(t *testing.T) {
 		heard := n1.counts.Refused.Load()
 		send(c.from, c.message)
 		if c.kind != "" {
-			wait.Until(t, c.name+": the alarm", func() bool { return raised.of(c.from, c.kind) == was+1 })
+			wait.Until(t, c.name+": the alarm", func() (any, bool) {
+				got := raised.of(c.from, c.kind)
+				return got, got == was+1
+			})
 			if n1.counts.Refused.Load() == heard {
 				t.Errorf("%s: not counted", c.name)
 			}
@@ -174,7 +185,10 @@ func TestRogueMember(t *testing.T) {
 		send("rogue", encode(msgRecords, &many))
 	}
 	write(n2, "web", "third")
-	wait.Until(t, "an honest change comes through", func() bool { e, _ := n1.State.Entry("n2", Endpoints, "web"); return string(e) == "third" })
+	wait.Until(t, "an honest change comes through", func() (any, bool) {
+		e, _ := n1.State.Entry("n2", Endpoints, "web")
+		return string(e), string(e) == "third"
+	})
 	if n := len(n1.State.List("policy")); n != 1 {
 		t.Errorf("%d policies after the flood, want 1", n)
 	}
@@ -182,7 +196,9 @@ func TestRogueMember(t *testing.T) {
 		t.Errorf("told %d times of refused writes", n)
 	}
 	write(n2, "web", "second")
-	wait.Until(t, "all agree again", func() bool { return settled() && n1.alive.Load() == 3 })
+	wait.Until(t, "all agree again", func() (any, bool) {
+		return []any{n1.Members(), n1.State.Summary(), n2.State.Summary()}, settled() && n1.alive.Load() == 3
+	})
 	if bytes.Equal(before, n1.State.Summary()) {
 		t.Error("n2's new version is not in the summary") // the entries are the same, the version is not
 	}

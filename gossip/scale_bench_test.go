@@ -32,18 +32,21 @@ func BenchmarkColdStart(b *testing.B) {
 		}
 		return n
 	}
-	wait.Until(b, "all nodes know all endpoints", func() bool {
+	wait.Until(b, "all nodes know all endpoints", func() (any, bool) {
 		for _, g := range cluster {
 			if known(g) < nodes*each {
-				return false
+				return known(g), false
 			}
 		}
-		return true
+		return nil, true
 	})
 	b.ResetTimer()
 	for i := range b.N {
 		late := startNode(b, fmt.Sprintf("late-%d", i), "shop", keys, seeds...)
-		wait.Until(b, "the late node knows all endpoints", func() bool { return known(late) == nodes*each })
+		wait.Until(b, "the late node knows all endpoints", func() (any, bool) {
+			got := known(late)
+			return got, got == nodes*each
+		})
 		b.StopTimer()
 		_ = late.Close()
 		b.StartTimer()

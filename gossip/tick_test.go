@@ -22,12 +22,17 @@ func TestTicksRest(t *testing.T) {
 				stacks := make([]byte, 1<<20)
 				return bytes.Count(stacks[:runtime.Stack(stacks, true)], []byte("gossip.(*ticks).sleep(")) == 2
 			}
-			wait.Until(t, "both nodes know each other and rest", func() bool { return len(a.Members()) == 2 && len(b.Members()) == 2 && rest() })
+			wait.Until(t, "both nodes know each other and rest", func() (any, bool) {
+				return []any{a.Members(), b.Members()}, len(a.Members()) == 2 && len(b.Members()) == 2 && rest()
+			})
 			if _, err := a.State.Set("policy", "p", []byte("x")); err != nil {
 				t.Fatal(err)
 			}
-			wait.Until(t, "b hears of a policy", func() bool { _, ok := b.State.Get("policy", "p"); return ok })
-			wait.Until(t, "both nodes rest again", rest)
+			wait.Until(t, "b hears of a policy", func() (any, bool) {
+				_, ok := b.State.Get("policy", "p")
+				return b.State.List("policy"), ok
+			})
+			wait.Until(t, "both nodes rest again", func() (any, bool) { return "a node that is awake", rest() })
 		})
 	}
 }

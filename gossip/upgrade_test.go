@@ -52,21 +52,24 @@ func TestRollingUpgrade(t *testing.T) {
 	a := startVersion(t, "a", 2)
 	b := startVersion(t, "b", 2, a.address())
 	old := startVersion(t, "old", 1, a.address())
-	wait.Until(t, "three members, that speak 1", func() bool {
-		return a.alive.Load() == 3 && b.alive.Load() == 3 && old.alive.Load() == 3 && a.Protocol() == 1 && b.Protocol() == 1
+	wait.Until(t, "three members, that speak 1", func() (any, bool) {
+		return []any{a.Members(), b.Members(), old.Members()}, a.alive.Load() == 3 && b.alive.Load() == 3 && old.alive.Load() == 3 && a.Protocol() == 1 && b.Protocol() == 1
 	})
 	later := []byte{msgLater, 1}
 	unsent := a.counts.Unsent.Load()
 	a.broadcast("later", later, nil)
 	a.reply("old", later)
-	wait.Until(t, "it is not sent to the older one", func() bool { return a.counts.Unsent.Load() == unsent+1 })
+	wait.Until(t, "it is not sent to the older one", func() (any, bool) {
+		got := a.counts.Unsent.Load()
+		return got, got == unsent+1
+	})
 	if _, err := a.State.Set("policy", "p", []byte("x")); err != nil {
 		t.Fatal(err)
 	}
-	wait.Until(t, "what all know is told to all", func() bool {
+	wait.Until(t, "what all know is told to all", func() (any, bool) {
 		_, one := b.State.Get("policy", "p")
 		_, two := old.State.Get("policy", "p")
-		return one && two
+		return []bool{one, two}, one && two
 	})
 	if n := old.counts.Refused.Load() + b.counts.Refused.Load(); n != 0 {
 		t.Errorf("%d messages were not understood", n)
@@ -78,10 +81,15 @@ func TestRollingUpgrade(t *testing.T) {
 	if err := old.Close(); err != nil { // stop the old node, as its upgrade would
 		t.Fatal(err)
 	}
-	wait.Until(t, "the others speak 2", func() bool { return a.Protocol() == 2 && b.Protocol() == 2 })
+	wait.Until(t, "the others speak 2", func() (any, bool) {
+		return []any{a.Protocol(), b.Protocol()}, a.Protocol() == 2 && b.Protocol() == 2
+	})
 	a.broadcast("later", later, nil)
 	// No real message has this type, so b rejects it. That rejection proves that it arrived.
-	wait.Until(t, "it is spoken", func() bool { return b.counts.Refused.Load() > 0 })
+	wait.Until(t, "it is spoken", func() (any, bool) {
+		got := b.counts.Refused.Load()
+		return got, got > 0
+	})
 }
 
 // Nodes that leave or die permanently leave no state behind. BULKHEAD_CYCLES sets the number of such nodes.

@@ -23,27 +23,30 @@ func contested(t *testing.T, status api.Status, text string) *node {
 	cmd.Stdout, cmd.Stderr = out, out
 	n.background(cmd)
 	t.Cleanup(func() { t.Log(out) })
-	wait.Until(t, text, func() bool {
-		if n.chained(ciliumFile)() {
+	wait.Until(t, text, func() (any, bool) {
+		if n.isChained(ciliumFile) {
 			n.must(os.WriteFile(n.root+"/new", []byte(ciliumList), 0o644))
 			n.must(os.Rename(n.root+"/new", n.root+ciliumFile))
 		}
 		_ = os.Rename(n.root+copyOf(ciliumFile), n.root+copyOf(ciliumFile)+setAside) // if it exists
-		return strings.Contains(out.String(), text)
+		return out.String(), strings.Contains(out.String(), text)
 	})
 	return n
 }
 
 func TestWatchYieldsToNRI(t *testing.T) {
 	n := contested(t, api.Status{NRI: true}, "new pods get their rules through NRI")
-	wait.Until(t, "the record", func() bool { return n.record().Contested == ciliumFile })
+	wait.Until(t, "the record", func() (any, bool) {
+		got := n.record().Contested
+		return got, got == ciliumFile
+	})
 
 	// Other networks are still chained. The pass that does so has left the contested list alone.
 	const ofNerdctl = lists + "nerdctl-bridge.conflist"
 	n.write(ciliumFile, ciliumList)
 	n.write(ofNerdctl, flannel)
 	wait.Until(t, "another network", n.chained(ofNerdctl))
-	if n.chained(ciliumFile)() || n.chained(copyOf(ciliumFile))() {
+	if n.isChained(ciliumFile) || n.isChained(copyOf(ciliumFile)) {
 		t.Errorf("the contested list was chained again: %v", n.files())
 	}
 	if gaps := (host{n.root}).gaps("/var/lib/bulkhead"); len(gaps) > 0 {

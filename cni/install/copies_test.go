@@ -83,7 +83,9 @@ func TestDirectoriesAreEmptiedAtBoot(t *testing.T) {
 	}
 	n.write(podsFile, flannel)
 	n.background(n.command("install", "--watch"))
-	wait.Until(n.t, "the removal of the placeholder", func() bool { return !(host{n.root}).there(placeholder) })
+	wait.Until(n.t, "the removal of the placeholder", func() (any, bool) {
+		return host{n.root}.glob(placeholder), !(host{n.root}).there(placeholder)
+	})
 	n.wantChain("flannel", pluginName)
 }
 
@@ -197,10 +199,13 @@ func TestDirectoriesOfAnotherUser(t *testing.T) {
 		return n.background(cmd)
 	}
 	kill := watchWith("-all")
-	wait.Until(n.t, "the recorded error", func() bool { return strings.Contains(n.record().Error, "CAP_DAC_OVERRIDE") })
+	wait.Text(n.t, "the recorded error", "CAP_DAC_OVERRIDE", func() string { return n.record().Error })
 	kill()
 	watchWith("-all,+dac_override,+chown")
-	wait.Until(n.t, "the error to be cleared", func() bool { return n.record().Error == "" })
+	wait.Until(n.t, "the error to be cleared", func() (any, bool) {
+		got := n.record().Error
+		return got, got == ""
+	})
 	n.wantChain("flannel", pluginName)
 	var st unix.Stat_t
 	if n.must(unix.Stat(n.root+podsFile, &st)); st.Uid != 990 {

@@ -16,7 +16,10 @@ func extended(list, kind string) string {
 func (n *node) watchOnce() {
 	n.daemon()
 	kill := n.background(n.command("install", "--watch"))
-	wait.Until(n.t, "the installation", func() bool { return !n.record().Since.IsZero() })
+	wait.Until(n.t, "the installation", func() (any, bool) {
+		got := n.record()
+		return got, !got.Since.IsZero()
+	})
 	kill()
 }
 

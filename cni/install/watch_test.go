@@ -41,11 +41,16 @@ func (o *output) String() string {
 }
 
 // chained says whether the file holds our element.
-func (n *node) chained(file string) func() bool {
-	return func() bool {
+func (n *node) chained(file string) func() (any, bool) {
+	return func() (any, bool) {
 		text, err := os.ReadFile(n.root + file)
-		return err == nil && strings.Contains(string(text), pluginName)
+		return []any{string(text), err}, err == nil && strings.Contains(string(text), pluginName)
 	}
+}
+
+func (n *node) isChained(file string) bool {
+	_, chained := n.chained(file)()
+	return chained
 }
 
 // TestWatch: the watch waits for the daemon and for the main plugin, takes its place again when the list is written
@@ -60,7 +65,7 @@ func TestWatch(t *testing.T) {
 	t.Cleanup(func() { _ = cmd.Process.Kill() })
 	hasSettings := func(text string) {
 		t.Helper()
-		wait.Until(n.t, text, func() bool { return strings.Contains(out.String(), text) })
+		wait.Text(n.t, text, text, out.String)
 	}
 
 	hasSettings("does not accept containers yet")
@@ -78,7 +83,7 @@ func TestWatch(t *testing.T) {
 	n.want(exitOK, "as it was before", "uninstall")
 	n.must(os.WriteFile(n.root+lists+"10-a.conflist", []byte(other), 0o644))
 	hasSettings("this watcher is now idle")
-	if n.chained(lists + "10-a.conflist")() {
+	if n.isChained(lists + "10-a.conflist") {
 		t.Error("it is back after it was uninstalled")
 	}
 	n.must(cmd.Process.Signal(unix.SIGTERM))
@@ -94,7 +99,7 @@ func TestWatchInVain(t *testing.T) {
 	cmd, out := n.command("install", "--watch"), &output{}
 	cmd.Stdout, cmd.Stderr = out, out
 	n.must(cmd.Start())
-	wait.Until(n.t, "the first try", func() bool { return strings.Contains(out.String(), "does not accept containers yet") })
+	wait.Text(n.t, "the first try", "does not accept containers yet", out.String)
 	n.must(cmd.Process.Signal(unix.SIGTERM))
 	n.must(cmd.Wait())
 	if left := n.files(); !maps.Equal(left, before) {
@@ -179,7 +184,7 @@ func TestNerdctl(t *testing.T) {
 	n.daemon()
 	n.want(exitOK, "is now last", "install")
 	for file, want := range map[string]bool{lists + "10-pods.conflist": true, lists + "20-other.conflist": false, bridge: true, shop: true} {
-		if n.chained(file)() != want {
+		if n.isChained(file) != want {
 			t.Errorf("%s: chained %t", file, !want)
 		}
 	}
@@ -192,7 +197,10 @@ func TestNerdctl(t *testing.T) {
 		n.write(later, main)
 		wait.Until(n.t, "a new network", n.chained(later))
 		n.must(os.Remove(n.root + later))
-		wait.Until(n.t, "it to be forgotten", func() bool { return len((host{n.root}).kept("/var/lib/bulkhead").lists()) == 3 })
+		wait.Until(n.t, "it to be forgotten", func() (any, bool) {
+			got := (host{n.root}).kept("/var/lib/bulkhead").lists()
+			return got, len(got) == 3
+		})
 	}
 	text, err := os.ReadFile(n.root + shop)
 	n.must(err)

@@ -8,7 +8,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"runtime"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -62,12 +61,11 @@ func TestLife(t *testing.T) {
 			t.Fatal(out)
 		}
 	}
-	wait.Until(t, "an installation that is taken back at once leaves nothing on the nodes", func() bool {
-		return !strings.Contains(kubectl("", "-n", Namespace, "get", "pod", "-o", "name"), "pod/") && nodes(t, onNode) == clean
-	})
+	awaitRemoval(t, "an installation that is taken back at once leaves nothing on the nodes", clean)
 	installOnDifficultNodes(t, chart)
-	wait.Until(t, "bulkhead-cni in both chains", func() bool {
-		return strings.Count(nodes(t, "cat /etc/cni/net.d/*.conflist"), "bulkhead-cni") == 2
+	wait.Until(t, "bulkhead-cni in both chains", func() (any, bool) {
+		got := nodes(t, "cat /etc/cni/net.d/*.conflist")
+		return got, strings.Count(got, "bulkhead-cni") == 2
 	})
 
 	kubectl(shop+fmt.Sprintf(pod, "web", "nc -ll -p 80 -e cat", "node1"), "apply", "-f", "-")
@@ -87,13 +85,19 @@ func TestLife(t *testing.T) {
 	lives := func(when string) {
 		t.Helper()
 		got := lines("friend", "got")
-		wait.Until(t, when+", the friend's connection goes on", func() bool { return lines("friend", "got") > got })
+		wait.Until(t, when+", the friend's connection goes on", func() (any, bool) {
+			got := lines("friend", "got")
+			return got, got > got
+		})
 	}
 	works := func(when string) {
 		t.Helper()
 		lives(when)
 		tries := lines("bad", "tries")
-		wait.Until(t, when+", the other one tries", func() bool { return lines("bad", "tries") > tries })
+		wait.Until(t, when+", the other one tries", func() (any, bool) {
+			got := lines("bad", "tries")
+			return got, got > tries
+		})
 		if n := lines("bad", "got"); n > 0 {
 			t.Errorf("%s, %d denied connections came through", when, n)
 		}
@@ -115,12 +119,15 @@ func TestLife(t *testing.T) {
 	if image := kubectl("", "-n", Namespace, "get", "pod", "-l", "app.kubernetes.io/component=daemon", "-o", "jsonpath={..image}"); !strings.Contains(image, ":v0.0.2") {
 		t.Errorf("after the upgrade the daemon is %s", image)
 	}
-	wait.Until(t, "an edge of the second node in every daemon's graph", func() bool {
+	wait.Until(t, "an edge of the second node in every daemon's graph", func() (any, bool) {
 		daemons := strings.Fields(kubectl("", "-n", Namespace, "get", "pod", "-l", "app.kubernetes.io/component=daemon", "-o", "name"))
-		return len(daemons) == 2 && !slices.ContainsFunc(daemons, func(daemon string) bool {
+		for _, daemon := range daemons {
 			graph := kubectl("", "-n", Namespace, "exec", "-i", daemon, "-c", "bulkheadd", "--", "bulkhead", "graph")
-			return !strings.Contains(graph, "shop/friend (1 workload, enforce)\n  → shop/web TCP/80")
-		})
+			if !strings.Contains(graph, "shop/friend (1 workload, enforce)\n  → shop/web TCP/80") {
+				return daemon + ": " + graph, false
+			}
+		}
+		return daemons, len(daemons) == 2
 	})
 
 	// A pod that starts while its node's daemon is replaced waits, and no kubelet has to try again.
@@ -137,8 +144,8 @@ func TestLife(t *testing.T) {
 	if out, err := cluster("helm", "upgrade", "bulkhead", chart, "--namespace", Namespace, "--reuse-values", "--set", "image.tag=none,image.pullPolicy=Never"); err != nil {
 		t.Error(out)
 	}
-	wait.Until(t, "a daemon without its image", func() bool {
-		return strings.Contains(kubectl("", "-n", Namespace, "get", "pod", "-l", "app.kubernetes.io/component=daemon"), "ErrImageNeverPull")
+	wait.Text(t, "a daemon without its image", "ErrImageNeverPull", func() string {
+		return kubectl("", "-n", Namespace, "get", "pod", "-l", "app.kubernetes.io/component=daemon")
 	})
 	for _, args := range []string{"helm uninstall bulkhead -n " + Namespace, "kubectl delete crd policies.bulkhead.dev globalpolicies.bulkhead.dev addressgroups.bulkhead.dev", "kubectl delete namespace " + Namespace} {
 		words := strings.Fields(args)
@@ -146,7 +153,10 @@ func TestLife(t *testing.T) {
 			t.Errorf("%s: %s", args, out)
 		}
 	}
-	wait.Until(t, "the policy's end", func() bool { return lines("bad", "got") > 0 })
+	wait.Until(t, "the policy's end", func() (any, bool) {
+		got := lines("bad", "got")
+		return got, got > 0
+	})
 	lives("after the removal")
 	if os.Getenv("KUBE_RUNTIME") == "crio" { // CRI-O calls the plugin for DEL until all pods that it set up have ended
 		kubectl("", "-n", "shop", "delete", "pod", "--all")
@@ -154,6 +164,20 @@ func TestLife(t *testing.T) {
 	wait.For(t, "the state before the installation", func() error { // kubelet removes the directories of ended pods later
 		if after := traces(t); after != before {
 			return fmt.Errorf("before: %s\nnow: %s", before, after)
+		}
+		return nil
+	})
+}
+
+// awaitRemoval waits until the chart's pods have ended, and onNode prints what it did before the installation.
+func awaitRemoval(t *testing.T, what, clean string) {
+	t.Helper()
+	wait.For(t, what, func() error {
+		if pods := kubectl("", "-n", Namespace, "get", "pod", "-o", "name"); strings.Contains(pods, "pod/") {
+			return fmt.Errorf("these pods are left:\n%s", pods)
+		}
+		if now := nodes(t, onNode); now != clean {
+			return fmt.Errorf("before, the nodes had:\n%s\nnow they have:\n%s", clean, now)
 		}
 		return nil
 	})

@@ -110,9 +110,9 @@ func TestWebhookPermissions(t *testing.T) {
 		{"clientConfig/service/name", `"other"`, "may change only the certificate"},
 		{"clientConfig/service/path", `"/preview/a"`, "patched"},
 	} {
-		wait.Until(t, row.field+": "+row.want, func() bool {
-			return strings.Contains(kubectl("", "patch", "validatingwebhookconfiguration", "bulkhead-webhook", "--dry-run=server", "--type=json",
-				"--as=system:serviceaccount:"+Namespace+":bulkhead", `--patch=[{"op": "add", "path": "/webhooks/0/`+row.field+`", "value": `+row.value+`}]`), row.want)
+		wait.Text(t, row.field+": "+row.want, row.want, func() string {
+			return kubectl("", "patch", "validatingwebhookconfiguration", "bulkhead-webhook", "--dry-run=server", "--type=json",
+				"--as=system:serviceaccount:"+Namespace+":bulkhead", `--patch=[{"op": "add", "path": "/webhooks/0/`+row.field+`", "value": `+row.value+`}]`)
 		})
 	}
 }
@@ -123,8 +123,8 @@ func define(t *testing.T) {
 		file := "../helm/bulkhead/files/" + name
 		kubectl("", "apply", "-f", file)
 		t.Cleanup(func() { kubectl("", "delete", "-f", file) })
-		wait.Until(t, "the definition, established", func() bool { // kubectl wait fails for a definition without conditions
-			return strings.Contains(kubectl("", "wait", "--for=condition=Established", "-f", file), "condition met")
+		wait.Text(t, "the definition", "condition met", func() string { // kubectl wait fails for a definition without conditions
+			return kubectl("", "wait", "--for=condition=Established", "-f", file)
 		})
 	}
 }

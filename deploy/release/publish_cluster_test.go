@@ -8,12 +8,10 @@ import (
 	"net/http/httptest"
 	"os"
 	"runtime"
-	"strings"
 	"testing"
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/netns"
-	"github.com/bulkhead-firewall/bulkhead/internal/testkit/wait"
 )
 
 // installFromRegistry publishes a release to a registry on loopback, installs it from there with Helm, and removes it.
@@ -50,7 +48,5 @@ func installFromRegistry(t *testing.T, built string) {
 	if out, err := cluster("helm", "uninstall", "bulkhead", "--namespace", Namespace); err != nil {
 		t.Fatal(out)
 	}
-	wait.Until(t, "the removal of the published release", func() bool {
-		return !strings.Contains(kubectl("", "-n", Namespace, "get", "pod", "-o", "name"), "pod/") && nodes(t, onNode) == clean
-	})
+	awaitRemoval(t, "the removal of the published release", clean)
 }

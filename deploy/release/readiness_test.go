@@ -26,16 +26,22 @@ func installOnDifficultNodes(t *testing.T, chart string) {
 	taints := func(node string) string {
 		return kubectl("", "get", "node", node, "-o", "jsonpath={.spec.taints[*].key}")
 	}
-	wait.Until(t, "node2 without the startup taint", func() bool { return taints("node2") == "other" })
+	wait.Until(t, "node2 without the startup taint", func() (any, bool) {
+		got := taints("node2")
+		return got, got == "other"
+	})
 	checkTaintPermission(t)
 	checkUnchained(t, "write /opt/cni/bin/bulkhead-cni")
 	if got := taints("node1"); !strings.Contains(got, startupTaint) {
 		t.Errorf("the unprotected node has the taints %q", got)
 	}
 	nodes(t, `[ $(hostname) = node2 ] || rmdir /opt/cni/bin/bulkhead-cni`)
-	wait.Until(t, "node1 without the startup taint", func() bool { return taints("node1") == "other" })
-	wait.Until(t, "an alert for the pod that started unprotected", func() bool {
-		return strings.Contains(onDaemon("alerts", "-o", "json"), "shop/early ran without rules")
+	wait.Until(t, "node1 without the startup taint", func() (any, bool) {
+		got := taints("node1")
+		return got, got == "other"
+	})
+	wait.Text(t, "an alert for the pod that started unprotected", "shop/early ran without rules", func() string {
+		return onDaemon("alerts", "-o", "json")
 	})
 	awaitRollout(t)
 	if out := onDaemon("doctor"); strings.Contains(out, "exit code") {
@@ -66,8 +72,8 @@ func onDaemon(args ...string) string {
 // checkUnchained verifies that every health signal of node1 reports the missing plugin.
 func checkUnchained(t *testing.T, cause string) {
 	t.Helper()
-	wait.Until(t, "an Event on the node", func() bool {
-		return strings.Contains(kubectl("", "get", "events", "--field-selector", "reason=NodeNotProtected,involvedObject.name=node1"), cause)
+	wait.Text(t, "an Event on the node", cause, func() string {
+		return kubectl("", "get", "events", "--field-selector", "reason=NodeNotProtected,involvedObject.name=node1")
 	})
 	metrics, _ := cluster("busybox", "wget", "-Y", "off", "-qO-", "http://127.0.0.1:10270/metrics")
 	doctor := onDaemon("doctor")
@@ -132,11 +138,14 @@ spec:
   subject: {namespaces: {}}
   ingress: [{action: Allow, from: [{pods: {namespaceSelector: {}, podSelector: {matchLabels: {app: early}}}}]}]
 `
-	connects := func() bool {
-		return strings.Contains(kubectl("", "-n", "shop", "exec", "early", "--", "/bin/sh", "-c", "echo hello | nc -w 1 "+web+" 80"), "hello")
+	reply := func() string {
+		return kubectl("", "-n", "shop", "exec", "early", "--", "/bin/sh", "-c", "echo hello | nc -w 1 "+web+" 80")
 	}
 	kubectl(policy, "apply", "-f", "-")
-	wait.Until(t, "the AdminNetworkPolicy", connects)
+	wait.Text(t, "the AdminNetworkPolicy", "hello", reply)
 	kubectl(policy, "delete", "-f", "-")
-	wait.Until(t, "the end of the AdminNetworkPolicy", func() bool { return !connects() })
+	wait.Until(t, "the end of the AdminNetworkPolicy", func() (any, bool) {
+		got := reply()
+		return got, !strings.Contains(got, "hello")
+	})
 }

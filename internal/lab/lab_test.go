@@ -305,9 +305,9 @@ func TestStart(t *testing.T) {
 // sleeps waits until a started program has become sleep(1).
 func sleeps(t *testing.T, p *Process) {
 	t.Helper()
-	wait.Until(t, "the program to become sleep", func() bool {
+	wait.Until(t, "the program to become sleep", func() (any, bool) {
 		b, err := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", p.Process.Pid))
-		return err == nil && bytes.HasPrefix(b, []byte("sleep\x00"))
+		return []any{string(b), err}, err == nil && bytes.HasPrefix(b, []byte("sleep\x00"))
 	})
 }
 

@@ -20,13 +20,13 @@ func TestOnlyAdminNetworkPolicyDefined(t *testing.T) {
 	server := &livetest.Server{}
 	server.Refuse("ClusterNetworkPolicy", http.StatusNotFound)
 	s, store := follow(t, server)
-	wait.Until(t, "all kinds are read", func() bool { return s.Status().Synced })
+	wait.Until(t, "all kinds are read", synced(s))
 	if st := s.Status(); !st.Reached || len(st.Missing) > 0 {
 		t.Errorf("status: %+v", st)
 	}
 	server.Apply(t, "apiVersion: policy.networking.k8s.io/v1alpha2\nkind: ClusterNetworkPolicy\nmetadata: {name: later}")
 	server.Refuse("ClusterNetworkPolicy", 0)
-	wait.Until(t, "a kind that is defined later", func() bool { return store.keys() == "clusternetworkpolicies later" })
+	wait.Equal(t, "a kind that is defined later", "clusternetworkpolicies later", store.keys)
 }
 
 func TestUnsupportedVersion(t *testing.T) {

@@ -20,7 +20,10 @@ func wantWrites(t *testing.T, server *livetest.Server, f func(context.Context), 
 	running.Go(func() { f(ctx) })
 	defer running.Wait()
 	defer cancel()
-	wait.Until(t, "the writes", func() bool { return len(server.Written()) >= len(want) })
+	wait.Until(t, "the writes", func() (any, bool) {
+		got := server.Written()
+		return got, len(got) >= len(want)
+	})
 	if diff := cmp.Diff(want, server.Written()); diff != "" {
 		t.Errorf("writes (-want +got):\n%s", diff)
 	}

@@ -91,17 +91,17 @@ func TestFollows(t *testing.T) {
 	server.Refuse("Policy", http.StatusNotFound) // its CustomResourceDefinition is not there
 	server.Apply(t, web)
 	s, store := follow(t, server)
-	wait.Until(t, "all kinds are read", func() bool { return s.Status().Synced })
+	wait.Until(t, "all kinds are read", synced(s))
 	if got := store.keys(); got != "pods shop/web-0" {
 		t.Fatalf("after the first list: %s", got)
 	}
 	server.Apply(t, deny)
-	wait.Until(t, "the policy comes", func() bool { return store.keys() == "networkpolicies shop/deny, pods shop/web-0" })
+	wait.Equal(t, "the policy comes", "networkpolicies shop/deny, pods shop/web-0", store.keys)
 	if got, want := store.objects["networkpolicies shop/deny"].Policy, "apiVersion: networking.k8s.io/v1\nkind: NetworkPolicy\nmetadata:\n  annotations:\n    team: a\n  name: deny\n  namespace: shop\nspec:\n  newField: 1\n  podSelector: {}\n"; got != want {
 		t.Errorf("policy:\n%s\nwant:\n%s", got, want)
 	}
 	server.Delete(t, web)
-	wait.Until(t, "the pod goes", func() bool { return store.keys() == "networkpolicies shop/deny" })
+	wait.Equal(t, "the pod goes", "networkpolicies shop/deny", store.keys)
 	if st := s.Status(); !st.Reached || len(st.Missing) > 0 {
 		t.Errorf("status: %+v", st)
 	}
@@ -111,12 +111,16 @@ func TestListsAgain(t *testing.T) {
 	server := &livetest.Server{}
 	server.Apply(t, web)
 	s, store := follow(t, server)
-	wait.Until(t, "all kinds are read", func() bool { return s.Status().Synced })
+	wait.Until(t, "all kinds are read", synced(s))
 	server.Delete(t, web) // the watch may or may not deliver this
 	server.Forget()
 	server.Hangup()
-	wait.Until(t, "an expired watch lists again", func() bool { store.Lock(); defer store.Unlock(); return store.lists > 1 })
-	wait.Until(t, "what went meanwhile is gone", func() bool { return store.keys() == "" })
+	wait.Until(t, "an expired watch lists again", func() (any, bool) {
+		store.Lock()
+		defer store.Unlock()
+		return store.lists, store.lists > 1
+	})
+	wait.Equal(t, "what went meanwhile is gone", "", store.keys)
 }
 
 func TestMissingRight(t *testing.T) {
@@ -124,12 +128,17 @@ func TestMissingRight(t *testing.T) {
 	server.Refuse("Node", http.StatusForbidden)
 	server.Apply(t, web)
 	s, store := follow(t, server)
-	wait.Until(t, "the rest goes on", func() bool { return s.Status().Synced && store.keys() == "pods shop/web-0" })
+	wait.Until(t, "the rest goes on", func() (any, bool) {
+		return []any{s.Status(), store.keys()}, s.Status().Synced && store.keys() == "pods shop/web-0"
+	})
 	if got := s.Status().Missing; len(got) != 1 || !strings.HasPrefix(got[0], "nodes: the permission to list and watch them is missing") {
 		t.Errorf("missing: %q", got)
 	}
 	server.Refuse("Node", 0)
-	wait.Until(t, "the right that was given is used", func() bool { return len(s.Status().Missing) == 0 })
+	wait.Until(t, "the right that was given is used", func() (any, bool) {
+		got := s.Status()
+		return got, len(got.Missing) == 0
+	})
 
 	about := Reference{Kind: Pods, Namespace: "shop", Name: "web-0"}
 	server.Refuse("Event", http.StatusForbidden)
@@ -158,11 +167,11 @@ func TestKindGone(t *testing.T) {
 	server := &livetest.Server{}
 	server.Apply(t, "apiVersion: bulkhead.dev/v1alpha1\nkind: Policy\nmetadata: {name: a, namespace: shop, uid: u1}\nspec: {podSelector: {}}")
 	s, store := follow(t, server)
-	wait.Until(t, "the policy is known", func() bool { return store.keys() == "policies shop/a" })
+	wait.Equal(t, "the policy is known", "policies shop/a", store.keys)
 	server.Refuse("Policy", http.StatusNotFound)
 	server.Forget()
 	server.Hangup()
-	wait.Until(t, "it is gone", func() bool { return store.keys() == "" })
+	wait.Equal(t, "it is gone", "", store.keys)
 	if st := s.Status(); len(st.Missing) > 0 {
 		t.Errorf("missing: %q", st.Missing)
 	}
@@ -171,9 +180,12 @@ func TestKindGone(t *testing.T) {
 func TestServerAway(t *testing.T) {
 	server := &livetest.Server{}
 	s, _ := follow(t, server)
-	wait.Until(t, "all kinds are read", func() bool { return s.Status().Synced })
+	wait.Until(t, "all kinds are read", synced(s))
 	server.Stop()
-	wait.Until(t, "it is said", func() bool { st := s.Status(); return !st.Reached && strings.Contains(st.Why, "refused") })
+	wait.Until(t, "it is said", func() (any, bool) {
+		st := s.Status()
+		return st, !st.Reached && strings.Contains(st.Why, "refused")
+	})
 }
 
 // TestBackSoon verifies that a kind in a long backoff is retried as soon as another kind reaches the server.
@@ -206,15 +218,18 @@ func TestUnauthorized(t *testing.T) {
 	server := &livetest.Server{}
 	server.Apply(t, web)
 	s, store := follow(t, server)
-	wait.Until(t, "all kinds are read", func() bool { return s.Status().Synced })
+	wait.Until(t, "all kinds are read", synced(s))
 	server.RefuseAll(http.StatusUnauthorized)
 	server.Hangup()
-	wait.Until(t, "it is said, and what to do", func() bool {
+	wait.Until(t, "it is said, and what to do", func() (any, bool) {
 		st := s.Status()
-		return !st.Reached && strings.Contains(st.Why, "credentials; renew /") && len(st.Missing) == 0
+		return st, !st.Reached && strings.Contains(st.Why, "credentials; renew /") && len(st.Missing) == 0
 	})
 	server.RefuseAll(0)
-	wait.Until(t, "it is over", func() bool { return s.Status().Reached })
+	wait.Until(t, "it is over", func() (any, bool) {
+		got := s.Status()
+		return got, got.Reached
+	})
 	if got := store.keys(); got != "pods shop/web-0" {
 		t.Errorf("known: %s", got)
 	}
@@ -243,7 +258,7 @@ addressType: IPv4
 endpoints: [{addresses: [192.0.2.20], conditions: {terminating: true}}]
 ports: [{name: "", port: 5432, protocol: TCP}]`)
 	s, store := follow(t, server)
-	wait.Until(t, "all kinds are read", func() bool { return s.Status().Synced })
+	wait.Until(t, "all kinds are read", synced(s))
 	if len(store.objects) != 5 {
 		t.Fatalf("%d objects: %s", len(store.objects), store.keys())
 	}
@@ -259,5 +274,13 @@ ports: [{name: "", port: 5432, protocol: TCP}]`)
 	}
 	if got := store.objects["services shop/web"].Service.Addrs; len(got) != 2 {
 		t.Errorf("addresses of the Service: %v; want its own and that of a load balancer in mode VIP", got)
+	}
+}
+
+// synced is the condition that a source has received its first lists.
+func synced(s *Source) func() (any, bool) {
+	return func() (any, bool) {
+		status := s.Status()
+		return status, status.Synced
 	}
 }

@@ -47,8 +47,9 @@ func newShop(t *testing.T, chain string) shop {
 	must(t, err)
 	t.Cleanup(func() { must(t, l.Down()) })
 	if chain == "kata" {
-		wait.Until(t, "the daemon has detected the virtual machines", func() bool {
-			return strings.Count(nft(t, l.Nodes[0].Path(), "list tables"), "-vm\n") == len(l.Pods)
+		wait.Until(t, "the daemon has detected the virtual machines", func() (any, bool) {
+			got := nft(t, l.Nodes[0].Path(), "list tables")
+			return got, strings.Count(got, "-vm\n") == len(l.Pods)
 		})
 	}
 	return shop{l, l.Nodes[0]}

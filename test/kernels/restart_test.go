@@ -73,7 +73,10 @@ func testRestarts(t *testing.T, s shop) {
 	}
 	s.checkVerdicts(t, "only the holder runs")
 	s.do(t, "stop holder", "start daemon", "start holder")
-	wait.Until(t, "the holder has all sockets", func() bool { return s.heldSockets(t) == len(s.Pods)+1 })
+	wait.Until(t, "the holder has all sockets", func() (any, bool) {
+		got := s.heldSockets(t)
+		return got, got == len(s.Pods)+1
+	})
 	s.do(t, "kill daemon", "stop holder")
 	s.checkVerdicts(t, "neither runs")
 	s.do(t, "start holder", "start daemon")
@@ -92,10 +95,10 @@ func TestMissingRulesAlert(t *testing.T) {
 	wantAlert := func(pattern string, flushed time.Time) {
 		t.Helper()
 		var match []string
-		wait.Until(t, "an alert matches "+pattern, func() bool {
+		wait.Until(t, "an alert matches "+pattern, func() (any, bool) {
 			out, _ := s.cli("alerts", "--kind", "tamper", "-o", "json")
 			match = regexp.MustCompile(`in shop/db: ` + pattern + `[^"]* since (\S+Z)`).FindStringSubmatch(out)
-			return match != nil
+			return out, match != nil
 		})
 		if since, err := time.Parse(time.RFC3339, match[1]); err != nil || since.Before(started) || since.After(flushed) {
 			t.Errorf("%q: want a time between %v and %v", match[0], started, flushed)
@@ -111,7 +114,8 @@ func TestMissingRulesAlert(t *testing.T) {
 	// Reloading the host's firewall deletes the guards, which have no owner on this kernel.
 	nft(t, s.node.Path(), "flush ruleset netdev")
 	wantAlert(`[^"]*table netdev`, time.Now())
-	wait.Until(t, "the guards are restored", func() bool {
-		return strings.Count(nft(t, s.node.Path(), "list tables netdev"), "bulkhead-") == len(s.Pods)
+	wait.Until(t, "the guards are restored", func() (any, bool) {
+		got := nft(t, s.node.Path(), "list tables netdev")
+		return got, strings.Count(got, "bulkhead-") == len(s.Pods)
 	})
 }

@@ -54,9 +54,9 @@ func TestTrial(t *testing.T) {
 		t.Fatal(err)
 	}
 	s.await("bulkhead explain shop/web shop/db TCP/80 >/dev/null; echo exit code $?", "exit code 3")
-	wait.Until(t, "the end of the trial", func() bool {
+	wait.Until(t, "the end of the trial", func() (any, bool) {
 		out, code := s.try("bulkhead status")
-		return code == 0 && !strings.Contains(out, "trial")
+		return out, code == 0 && !strings.Contains(out, "trial")
 	})
 	s.run(0, protectShop+" --yes", "delete the expired policies")
 	s.expect("migrate db 80 allow", "web api 81 allow", "web db 80 deny", "migrate api 80 deny")

@@ -30,7 +30,10 @@ func TestAttacksArriveWithoutRules(t *testing.T) {
 		inside(t, ns, "ip", "link", "set", "eth0", "up")
 	}
 	background(t, "nsenter", "--net=/proc/"+victim+"/ns/net", shop, "play", "redis-cart")
-	wait.Until(t, "the listener", func() bool { return inside(t, victim, "ss", "-Hltn", "sport", "6379") != "" })
+	wait.Until(t, "the listener", func() (any, bool) {
+		got := inside(t, victim, "ss", "-Hltn", "sport", "6379")
+		return got, got != ""
+	})
 	capture := filepath.Join(t.TempDir(), "capture")
 	background(t, "nsenter", "--net=/proc/"+victim+"/ns/net", shop, "hear", "-from", "10.77.0.1", "-report", capture)
 	if h := waitFor(t, capture, func(heard) bool { return true }); h.From+h.Marked != 0 {
@@ -69,9 +72,9 @@ func namespace(t *testing.T) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	wait.Until(t, "the new namespace", func() bool {
+	wait.Until(t, "the new namespace", func() (any, bool) {
 		ns, err := os.Readlink("/proc/" + pid + "/ns/net")
-		return err == nil && ns != own
+		return []any{ns, err}, err == nil && ns != own
 	})
 	return pid
 }

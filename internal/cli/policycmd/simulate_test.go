@@ -64,7 +64,7 @@ func TestSimulateAgreesWithDaemon(t *testing.T) {
 	var server livetest.Server
 	server.Apply(t, inventory)
 	n, _ := nodetest.Follow(t, t.TempDir(), livetest.Kubeconfig(t, server.Start(t, nil)))
-	wait.Until(t, "the first list", n.Kubernetes.Synced)
+	wait.Until(t, "the first list", func() (any, bool) { return n.Kubernetes.Status(), n.Kubernetes.Synced() })
 	n.Kubernetes.CatchUp(t.Context())
 	nodetest.Connect(t, n, "shop/api", "shop/db", 5432)
 	nodetest.Connect(t, n, "shop/api", "shop/web", 40123)
@@ -73,7 +73,10 @@ func TestSimulateAgreesWithDaemon(t *testing.T) {
 		Time: time.Now(), Event: flow.NewConnection, Workload: client.Workload.ID, Direction: policy.Egress, Verdict: policy.Allow,
 		Client: client.Addr, Server: host.Addr, Protocol: identity.TCP, Port: 443, Count: 1,
 	}, client, host, nil)
-	wait.Until(t, "the declared dependencies", func() bool { return len(n.Query.Survey(t.Context()).Unseen) == 3 })
+	wait.Until(t, "the declared dependencies", func() (any, bool) {
+		got := n.Query.Survey(t.Context()).Unseen
+		return got, len(got) == 3
+	})
 	graph, err := n.Query.Graph(t.Context())
 	if err != nil {
 		t.Fatal(err)

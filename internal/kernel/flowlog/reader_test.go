@@ -100,11 +100,12 @@ func TestReaderIsPrompt(t *testing.T) {
 		t.Fatal(err)
 	}
 	records := kerneltest.Records(t, r)
-	wait.Until(t, "a record within 150 ms", func() bool {
+	wait.Until(t, "a record within 150 ms", func() (any, bool) {
 		start := time.Now()
 		kerneltest.Send(t, path, "127.0.0.1:53", 1)
 		kerneltest.Next(t, records)
-		return time.Since(start) < 150*time.Millisecond
+		got := time.Since(start)
+		return got, got < 150*time.Millisecond
 	})
 }
 

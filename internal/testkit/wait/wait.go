@@ -5,6 +5,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strconv"
+	"strings"
 	"testing"
 	"time"
 )
@@ -28,10 +30,33 @@ func For(t testing.TB, what string, check func() error) {
 	}
 }
 
-// Until is like [For], for a condition.
-func Until(t testing.TB, what string, done func() bool) {
+// Until is like [For], for a condition. The failure shows what the condition saw last.
+func Until(t testing.TB, what string, condition func() (seen any, done bool)) {
 	t.Helper()
-	For(t, what, asCheck(done))
+	For(t, what, func() error {
+		if seen, done := condition(); !done {
+			return fmt.Errorf("last saw %+v", seen)
+		}
+		return nil
+	})
+}
+
+// Equal waits until read returns want.
+func Equal(t testing.TB, what, want string, read func() string) {
+	t.Helper()
+	Until(t, fmt.Sprintf("%s (%q)", what, want), func() (any, bool) {
+		got := read()
+		return strconv.Quote(got), got == want
+	})
+}
+
+// Text waits until read returns a text that contains want.
+func Text(t testing.TB, what, want string, read func() string) {
+	t.Helper()
+	Until(t, fmt.Sprintf("%s (%q)", what, want), func() (any, bool) {
+		got := read()
+		return got, strings.Contains(got, want)
+	})
 }
 
 // Within reports whether a condition becomes true in time.

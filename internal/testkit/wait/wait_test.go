@@ -3,7 +3,9 @@ package wait
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -31,5 +33,28 @@ func TestEndOfWait(t *testing.T) {
 				}
 			})
 		}
+	}
+}
+
+// failure records the message of a failed wait.
+type failure struct {
+	testing.TB
+	message string
+}
+
+func (f *failure) Fatalf(format string, args ...any) { f.message = fmt.Sprintf(format, args...) }
+
+func TestFailureShowsTheLastObservation(t *testing.T) {
+	for name, await := range map[string]func(testing.TB, string, string, func() string){"Equal": Equal, "Text": Text} {
+		synctest.Test(t, func(t *testing.T) {
+			f, last := &failure{TB: t}, ""
+			await(f, "the pod", "ready", func() string {
+				last = "pending at " + time.Now().String()
+				return last
+			})
+			if !strings.Contains(f.message, `the pod ("ready")`) || !strings.Contains(f.message, last) {
+				t.Errorf("%s: got %q, want the expected text and %q", name, f.message, last)
+			}
+		})
 	}
 }

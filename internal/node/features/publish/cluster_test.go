@@ -83,7 +83,7 @@ func (c *cluster) start() {
 
 func (c *cluster) await(done func() bool) {
 	c.t.Helper()
-	wait.Until(c.t, "the cluster", done)
+	wait.Until(c.t, "the cluster", func() (any, bool) { return c.Kubernetes.Status(), done() })
 }
 
 // applyPolicies creates objects and waits until they are active.

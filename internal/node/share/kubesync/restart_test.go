@@ -31,7 +31,7 @@ func TestRestartKeepsUnchangedPods(t *testing.T) {
 		t.Helper()
 		n, stop := nodetest.Follow(t, dir, kubeconfig)
 		defer stop()
-		wait.Until(t, "the first lists", n.Kubernetes.Synced)
+		wait.Until(t, "the first lists", func() (any, bool) { return n.Kubernetes.Status(), n.Kubernetes.Synced() })
 		got := map[string]string{}
 		for _, w := range n.Index.View().Workloads {
 			got[w.Name] = w.Addrs[0].String()
