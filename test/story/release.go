@@ -62,7 +62,7 @@ func (p *player) planRelease(args []string) *release {
 		inProject := func(end string) bool {
 			return p.service(end) != nil && p.service(end).project == s.project && len(p.service(end).pods) > 0
 		}
-		return p.compose && inProject(c.client) && inProject(c.server)
+		return p.compose && !c.isEcho() && inProject(c.client) && inProject(c.server)
 	})
 	return r
 }
