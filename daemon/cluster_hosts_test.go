@@ -34,7 +34,7 @@ func TestClusterDockerHosts(t *testing.T) {
 	for d, name := range map[*process]string{a: "db", b: "web"} {
 		first.soon("the other host knows "+name, func() (any, bool) {
 			modes, err := d.client.Modes(ctx)
-			return err == nil && slices.ContainsFunc(modes, func(m api.ServiceMode) bool { return []any{modes, err}, m.Service == "default/"+name })
+			return []any{modes, err}, err == nil && slices.ContainsFunc(modes, func(m api.ServiceMode) bool { return m.Service == "default/"+name })
 		})
 	}
 	if w := a.remote("db-1"); w != nil {
@@ -56,8 +56,8 @@ func TestClusterDockerHosts(t *testing.T) {
 			return []any{policies, err}, false
 		}
 		list, err := b.client.Workloads(ctx)
-		return err == nil && slices.ContainsFunc(list, func(w api.Workload) bool {
-			return []any{list, err}, w.Name == "db-1" && w.Protection.Status == api.ProtectionEnforced
+		return []any{list, err}, err == nil && slices.ContainsFunc(list, func(w api.Workload) bool {
+			return w.Name == "db-1" && w.Protection.Status == api.ProtectionEnforced
 		})
 	})
 	next := first.routed("web-2")
