@@ -258,6 +258,9 @@ func (q *Service) connectionOf(view *identity.View, a *alert.Alert, e alert.Edge
 	// "node" and "dns" are those of the other end.
 	c := alerting.ConnectionOf(clients[0], servers[0], e)
 	c.Server = resolve.OwnResolver(view, c.Client.Workload, c.Server)
+	if c.Server.Kind == identity.Resolver && view.Owner(c.Server.Addr) != nil {
+		c.Server = view.Peer(c.Server.Addr) // the client has moved to a resolver in a workload, which rules name by its service
+	}
 	if own := view.NodeOf(c.Client.Workload); c.Server.Kind == identity.Node && len(own) > 0 {
 		c.Server.Addr = cmp.Or(resolve.APIServerAt(view, view.NodeNameOf(c.Client.Workload), c.Protocol, c.Port), own[0])
 	}
