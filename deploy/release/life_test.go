@@ -84,10 +84,10 @@ func TestLife(t *testing.T) {
 	}
 	lives := func(when string) {
 		t.Helper()
-		got := lines("friend", "got")
+		earlier := lines("friend", "got")
 		wait.Until(t, when+", the friend's connection goes on", func() (any, bool) {
 			got := lines("friend", "got")
-			return got, got > got
+			return got, got > earlier
 		})
 	}
 	works := func(when string) {

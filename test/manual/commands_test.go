@@ -149,6 +149,8 @@ func checkGo(t *testing.T, command string, argv []string) {
 	folder, pattern, kind := "", "", "Test"
 	for i, a := range argv {
 		switch {
+		case a == "./...":
+			folder = "*"
 		case strings.HasPrefix(a, "./"):
 			folder = a
 		case a == "-run" && argv[i+1] != "'^$'":
