@@ -169,7 +169,7 @@ func TestOnTheWire(t *testing.T) {
 		_, ok := b.State.Get("policy", "after")
 		return b.State.List("policy"), ok
 	})
-	if !has("now another")() || b.alive.Load() != 2 || b.counts.Refused.Load() != 0 {
+	if value() != "now another" || b.alive.Load() != 2 || b.counts.Refused.Load() != 0 {
 		t.Errorf("it did something: %d members, %d refused", b.alive.Load(), b.counts.Refused.Load())
 	}
 }
