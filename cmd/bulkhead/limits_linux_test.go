@@ -48,7 +48,7 @@ var readers = []string{
 // readNoInput has the commands and flags that mention a file, but name an output, a setting of the host, or no file at all.
 var readNoInput = []string{
 	"doctor --cni-conf-dir", "doctor --hooks-dir", "support-bundle --cni-conf-dir", "support-bundle --out",
-	"flows export --out", "policy test --junit", "policy keygen", "support-bundle",
+	"alerts show --save", "flows export --out", "policy test --junit", "policy keygen", "support-bundle",
 }
 
 func TestLimitsCoverEveryReader(t *testing.T) {

@@ -21,7 +21,7 @@ const (
 	learnAtMost  = 40 * time.Second // the rarest edge comes every 5 s, after its client is up
 	phaseTime    = 6 * time.Second  // of normal traffic per mode: every rare edge at least once
 	settled      = 31 * time.Second // after their start, what one workload alone does is looked at more closely
-	alertsTime   = 8 * time.Second  // until every kind of alert must have come
+	alertsTime   = 2 * time.Minute  // limits the wait for every kind of alert; a busy daemon first reads the whole scan
 
 	learning = 3 // the acts that end with the shop learned, from the first
 )
