@@ -77,19 +77,20 @@ func (r *Recorder) attribute(c *Call) entry {
 
 	candidates := r.candidates(c)
 	e.Mode, e.epoch = candidates[0].mode.String(), candidates[0].epoch
-	if e.Rule != "" || c.Record.Direction == 0 || c.Record.Event == flow.Spoof || c.Record.Event == flow.Raw {
+	if e.Rule != "" || c.Record.Event == flow.Spoof || c.Record.Event == flow.Raw {
 		return e
 	}
 
 	// The kernel's verdict is the fact. If no candidate explains it, the row names no rule.
+	direction := cmp.Or(c.Record.Direction, policy.Egress) // as in policy.Decision.Side
 	for _, rules := range candidates {
 		side := c.Decision
 		if rules.set != c.State.SetOf(c.Workload.ID) {
-			side = rules.set.EvaluateSide(c.State.View, c.Connection, c.Record.Direction)
+			side = rules.set.EvaluateSide(c.State.View, c.Connection, direction)
 		}
 		if side.Under(rules.mode) == c.Record.Verdict {
 			e.decidedBy(rules, side)
-			e.subject = &question{c.Workload, c.Connection, c.Record.Direction, rules.mode, c.Record.Verdict, rules.quarantined}
+			e.subject = &question{c.Workload, c.Connection, direction, rules.mode, c.Record.Verdict, rules.quarantined}
 			break
 		}
 	}
