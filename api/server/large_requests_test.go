@@ -29,8 +29,8 @@ func (b *busy) Apply(ctx context.Context, r api.ApplyRequest) (api.ApplyResult, 
 // TestLargeRequestsWait: the bodies that are held at a time are together no larger than one may be.
 func TestLargeRequestsWait(t *testing.T) {
 	b := &busy{Backend: newBackend()}
-	c, _ := start(t, b, server.Config{MaxBody: 1 << 20})
-	files := []api.File{{Name: "a.yaml", Data: strings.Repeat("#", 600<<10)}}
+	c, _ := start(t, b, server.Config{MaxBody: 128 << 10}) // small, so that decoding is quick on a busy machine too
+	files := []api.File{{Name: "a.yaml", Data: strings.Repeat("#", 65<<10)}}
 	var all errgroup.Group
 	for range 8 {
 		all.Go(func() error {

@@ -88,7 +88,7 @@ func TestAge(t *testing.T) {
 
 func startAgeNode(t *testing.T, dir string) *ageNode {
 	n := &ageNode{Node: nodetest.Open(t, dir, time.Now), t: t, dir: dir, denying: *ageJobs >= alertingFrom}
-	nodetest.Run(t, n.Dataplane.ServeSimulated, n.Setup.Run, n.Observer.Run, n.Alerting.Run)
+	nodetest.Run(t, n.Dataplane.ServeSimulated, n.Setup.Run, n.Observer.Run, n.Alerting.Run, n.History.Run)
 	n.db = n.nextAddr()
 	n.Index.Upsert(identity.Workload{ID: "db", Namespace: "shop", Name: "db", Node: "other", Labels: identity.Labels{"app": "db"},
 		Service: identity.Service{Namespace: "shop", Name: "db"}, Addrs: []netip.Addr{n.db}, Source: identity.SourceGossip})
@@ -182,6 +182,9 @@ func (n *ageNode) apply(r api.ApplyRequest) {
 
 func (n *ageNode) diskUsage() (bytes int64) {
 	err := filepath.Walk(n.dir, func(_ string, info fs.FileInfo, err error) error {
+		if err == nil && info.Name() == "history" {
+			return filepath.SkipDir // it grows up to its own limits, which package record tests
+		}
 		if err == nil && !strings.HasPrefix(info.Name(), "audit") { // the audit log grows until it is rotated
 			bytes += 512 * info.Sys().(*syscall.Stat_t).Blocks // bbolt doubles the length of its file ahead of use
 		}

@@ -63,6 +63,8 @@ func TestWritesFollowChanges(t *testing.T) {
 
 func TestRoundAtRestComputesNothing(t *testing.T) {
 	c := newCluster(t)
+	c.Kubernetes.CatchUp(t.Context())
+	c.stop() // the node is not at rest while it may still apply objects in the background
 	c.runShop()
 	expectComputed := func(after time.Duration, want bool) {
 		t.Helper()

@@ -77,7 +77,9 @@ func TestChangesAndProtection(t *testing.T) {
 		"30-30 emergency switch on widens 2",
 		"40-40 shop/db-1 quarantined widens 0",
 		"50-50 quarantine of shop/db-1 ended widens 1")
-	r.want(api.RecordProtection, "0-10 open enforce", "10-30 enforced enforce", "30-40 open learn", "40-50 enforced enforce", "50-3800 open learn")
+	r.want(api.RecordProtection, "0-10 open enforce", "10-20 enforced enforce",
+		"20-30 enforced enforce", // a new period, because the rule admits any client
+		"30-40 open learn", "40-50 enforced enforce", "50-3800 open learn")
 	r.want(api.RecordCalls, "41-41 80 deny x1 shop/quarantine since 40")
 	if e := r.read(api.RecordQuery{Kind: api.RecordChanges, Texts: true}).Changes[1].Edits[0]; !strings.Contains(e.Before, "ingress: []") || !strings.Contains(e.After, "port: 80") {
 		t.Errorf("the edit lacks its texts: %+v", e)
