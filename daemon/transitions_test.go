@@ -41,13 +41,13 @@ func (p *pod) udpSocket(a netip.Addr, port uint16) (c *net.UDPConn) {
 		return err
 	}))
 	p.n.t.Cleanup(func() { c.Close() })
-	p.n.must(c.SetDeadline(soon()))
+	p.n.must(c.SetReadDeadline(soon()))
 	return c
 }
 
-func sendDatagram(from, to *net.UDPConn) error {
+func sendDatagram(from, to *net.UDPConn, until time.Time) error {
 	_, err := from.WriteTo([]byte("x"), to.LocalAddr())
-	if err == nil {
+	if err = errors.Join(err, to.SetReadDeadline(until)); err == nil {
 		_, err = to.Read(make([]byte, 8))
 	}
 	return err
@@ -115,10 +115,10 @@ func TestChangeOfNamesHasNoThirdState(t *testing.T) {
 
 	client, server := web.udpSocket(web.v4, 0), o.udpSocket(db, 9000)
 	allowed := func() error {
+		_ = pooled.SetDeadline(soon()) // the write reports a closed connection
 		_, err := pooled.Write([]byte("x"))
-		return errors.Join(err, o.lookUp(web, "db.example.com"), sendDatagram(client, server), sendDatagram(server, client))
+		return errors.Join(err, o.lookUp(web, "db.example.com"), sendDatagram(client, server, soon()), sendDatagram(server, client, soon()))
 	}
-	n.must(pooled.SetDeadline(soon()))
 	staysDenied(t, client, o.udpSocket(banned, 9000), func() {
 		whileChanging(t, allowed, func() {
 			for i, first := range spellings {
@@ -143,7 +143,7 @@ func TestDenialMovesBetweenEnds(t *testing.T) {
 	d.apply("enforce", policyOf("web", "Egress", narrow), policyOf("cart", "Ingress", "{}"))
 
 	client, server := web.udpSocket(web.v4, 0), cart.udpSocket(cart.v4, 9001)
-	allowed := func() error { return errors.Join(sendDatagram(client, server), sendDatagram(server, client)) }
+	allowed := func() error { return errors.Join(sendDatagram(client, server, soon()), sendDatagram(server, client, soon())) }
 	staysDenied(t, client, cart.udpSocket(cart.v4, 9000), func() {
 		whileChanging(t, allowed, func() {
 			for range 10 {
@@ -252,20 +252,20 @@ func TestUDPSessionBeforeRules(t *testing.T) {
 		n.must(cni.Journal{Dir: filepath.Join(n.dir, "pending")}.Add(cni.Pending{Time: time.Now(), Request: p.request("ADD")}))
 	}
 	client, server := web.udpSocket(web.v4, 0), cart.udpSocket(cart.v4, 7844)
-	n.must(sendDatagram(client, server))
+	n.must(sendDatagram(client, server, soon()))
 	d := n.start()
 	for _, p := range []*pod{web, cart} {
 		eventually(t, "the rules", func() error { return d.try(p.request("CHECK")) })
 	}
 
-	n.must(sendDatagram(server, client))
+	n.must(sendDatagram(server, client, soon()))
 	eventually(t, "the edge", func() error {
 		return d.sees("shop/web shop/cart UDP/7844")
 	})
 	const port = "{ports: [{port: 7844, protocol: UDP}]}"
 	d.apply("enforce", policyOf("web", "Ingress"), policyOf("cart", "Ingress", port))
 	eventually(t, "the server's next datagram", func() error {
-		return errors.Join(client.SetDeadline(silence()), sendDatagram(server, client))
+		return sendDatagram(server, client, silence())
 	})
 	if edges := d.edges(); len(edges) != 1 {
 		t.Errorf("the graph has %v", slices.Sorted(maps.Keys(edges)))

@@ -11,4 +11,4 @@ cores=$(nproc)
 
 # The settings for the compiler must not reach the tests, or the programs that they build.
 exec "$(dirname "$0")/report.sh" "$name" go test -json -exec 'env -u GOGC CGO_ENABLED=0' -vet=off -count=1 -timeout 40m \
-  -p $((2 * cores)) -parallel $((2 * cores)) -shuffle "${SHUFFLE:-off}" "$@"
+  -p $((cores + 1)) -parallel $((2 * cores)) -shuffle "${SHUFFLE:-off}" "$@"
