@@ -143,7 +143,9 @@ func TestDenialMovesBetweenEnds(t *testing.T) {
 	d.apply("enforce", policyOf("web", "Egress", narrow), policyOf("cart", "Ingress", "{}"))
 
 	client, server := web.udpSocket(web.v4, 0), cart.udpSocket(cart.v4, 9001)
-	allowed := func() error { return errors.Join(sendDatagram(client, server, soon()), sendDatagram(server, client, soon())) }
+	allowed := func() error {
+		return errors.Join(sendDatagram(client, server, soon()), sendDatagram(server, client, soon()))
+	}
 	staysDenied(t, client, cart.udpSocket(cart.v4, 9000), func() {
 		whileChanging(t, allowed, func() {
 			for range 10 {
