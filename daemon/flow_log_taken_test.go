@@ -133,9 +133,8 @@ func TestLogTaken(t *testing.T) {
 }
 
 // TestDrownedLog verifies that denials are reported even if root in a container floods the flow log until the messages
-// of the rules are lost.
+// of the rules are lost. It is not parallel, because the daemon must work off the flood before the kernel's counters expire.
 func TestDrownedLog(t *testing.T) {
-	t.Parallel()
 	n := newNode(t)
 	d, cart, bad := n.victim("defaultMode: enforce")
 	d.apply("", api.File{Name: "bad.yaml", Data: badAlone})
