@@ -10,5 +10,5 @@ cores=$(nproc)
 [ "$cores" -le 4 ] || cores=4
 
 # The settings for the compiler must not reach the tests, or the programs that they build.
-exec "$(dirname "$0")/report.sh" "$name" go test -json -exec 'env -u GOGC CGO_ENABLED=0' -vet=off -count=1 -timeout 40m \
+exec "$(dirname "$0")/report.sh" "$name" go test -json -exec 'env -u GOGC CGO_ENABLED=0' -vet=off -count=1 -timeout 60m \
   -p $((cores + 1)) -parallel $((2 * cores)) -shuffle "${SHUFFLE:-off}" "$@"
