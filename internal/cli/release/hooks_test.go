@@ -69,6 +69,7 @@ func TestEarlyWorkloadNeedsItsRulesFirst(t *testing.T) {
 		{named("helm.sh/hook: test"), brief, true},
 		{named("helm.sh/hook: pre-delete"), "", false},
 		{named("helm.sh/hook: post-delete"), "", true},
+		{named("helm.sh/hook: post-delete"), "helm.sh/resource-policy: keep", false},
 		{named("helm.sh/hook: pre-rollback"), first, false},
 		{named(""), first, false},
 		{named(""), brief, true},
@@ -113,6 +114,7 @@ func TestRulesInHooks(t *testing.T) {
 		"an upgrade replaces the hook":     {client + open(hook), "", "hook"},
 		"only Argo CD orders the rule":     {job + open("argocd.argoproj.io/hook: PreSync"), "", "hook"},
 		"the hook deletes the active rule": {client + open(hook+", helm.sh/hook-delete-policy: hook-succeeded"), open(""), "is deleted"},
+		"an ordinary policy is too late":   {job + open("helm.sh/hook: pre-install, helm.sh/hook-weight: '-1'"), "", "apply them first"},
 	} {
 		r := check(t, db+c.next, wall+c.now, release.Options{})
 		if got := fmt.Sprint(summary(r), r.Hooks); !strings.Contains(got, c.want) || r.Fails() != (c.want != "hook") {

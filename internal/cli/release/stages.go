@@ -22,6 +22,7 @@ const (
 	helmHook   = "helm.sh/hook"
 	helmWeight = "helm.sh/hook-weight"
 	helmDelete = "helm.sh/hook-delete-policy"
+	helmKeep   = "helm.sh/resource-policy"
 )
 
 // The phases of an operation.
@@ -156,7 +157,8 @@ func helmDeploys(pre, post string) operation {
 func helmLater(pre, post string, ordinary ...event) operation {
 	return operation{byHelm: true, schedule: func(o placed) schedule {
 		if _, isHook := o.annotations[helmHook]; !isHook {
-			return schedule{events: ordinary}
+			kept := slices.Equal(o.helmList(helmKeep), []string{"keep"})
+			return schedule{events: slices.DeleteFunc(slices.Clone(ordinary), func(e event) bool { return e.deletes && kept })}
 		}
 		var events []event
 		for _, hook := range []string{"pre-install", "post-install", "pre-upgrade", "post-upgrade"} {
