@@ -102,6 +102,8 @@ type checker struct {
 	unknowns unknowns
 	// checked has the calls that need no further report. A key without a port stands for any call between its ends.
 	checked map[api.Dependency]bool
+	// prepared has the new services for whose calls the writer adds rules.
+	prepared map[identity.Service]bool
 }
 
 // Check evaluates a release in a world.
@@ -140,6 +142,7 @@ func Check(m *Manifests, w *World, o Options) (*Report, error) {
 	c.report.Unasked = c.unasked.List()
 	c.report.setUnknowns(c.unknowns)
 	if c.writer != nil {
+		c.planOpenEnds(all)
 		if err := c.recordAnswers(); err != nil {
 			return nil, err
 		}
@@ -155,7 +158,7 @@ func (c *checker) answer(id string) string {
 }
 
 func newChecker(m *Manifests, w *World, o Options) (c *checker, err error) {
-	c = &checker{world: w, dir: o.Dir, report: newReport(m), checked: map[api.Dependency]bool{}}
+	c = &checker{world: w, dir: o.Dir, report: newReport(m), checked: map[api.Dependency]bool{}, prepared: map[identity.Service]bool{}}
 	if c.release, err = m.deployed(w); err != nil {
 		return nil, err
 	}

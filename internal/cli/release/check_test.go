@@ -95,6 +95,23 @@ var (
 	wall = closed("wall", "")
 )
 
+// write returns the files that a report writes.
+func write(t *testing.T, r *release.Report, dir string) (documents string) {
+	t.Helper()
+	paths, err := r.Write(dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, path := range paths {
+		text, err := os.ReadFile(path)
+		if err != nil {
+			t.Fatal(err)
+		}
+		documents += "---\n" + string(text)
+	}
+	return documents
+}
+
 type scenario struct {
 	name, release, want string
 
@@ -112,17 +129,7 @@ func (s scenario) run(t *testing.T) {
 		t.Fatalf("got %q, want %q\n%+v", got, s.want, report.Unknowns)
 	}
 
-	paths, err := report.Write(o.Dir)
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, path := range paths {
-		text, err := os.ReadFile(path)
-		if err != nil {
-			t.Fatal(err)
-		}
-		now += "---\n" + string(text)
-	}
+	now += write(t, report, o.Dir)
 	if text, _ := json.Marshal(report); strings.Contains(string(text)+now, "hunter") {
 		t.Errorf("got a password in %s\n%s", text, now)
 	}

@@ -184,12 +184,16 @@ func (c *checker) allowCommands(calls []declared.Call) (out []string) {
 
 // allowCommand returns the command for a call, in a form that works before the release is deployed.
 func (c *checker) allowCommand(call declared.Call, named command.Call) string {
-	isNew := func(w *identity.Workload) bool { return w != nil && len(c.before.workloads[w.Service]) == 0 }
 	allow := command.Allow(named).Out(c.dir)
-	if isNew(call.Client) || isNew(call.Server) {
+	if c.isNew(call.Client) || c.isNew(call.Server) {
 		allow = allow.Flag("--future")
 	}
 	return allow.String()
+}
+
+// isNew reports whether an end of a call is a service that does not run before the release.
+func (c *checker) isNew(w *identity.Workload) bool {
+	return w != nil && len(c.before.workloads[w.Service]) == 0
 }
 
 // allowRules returns the lasting Allow rules of a workload, which may be nil.

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/declared"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/patch"
 	"github.com/bulkhead-firewall/bulkhead/internal/policytools/folder"
@@ -31,6 +32,11 @@ func (c *checker) newWriter(dir, namespace string) (*permit.Writer, error) {
 // plan adds the rules for a call, or returns the obstacle. Without a directory, it only looks for a Deny rule.
 func (c *checker) plan(call declared.Call, reason string) error {
 	if c.writer != nil {
+		for _, w := range []*identity.Workload{call.Client, call.Server} {
+			if c.isNew(w) && !c.world.stateless {
+				c.prepared[w.Service] = true
+			}
+		}
 		return c.writer.Allow(call.Intent(reason))
 	}
 	decision := c.after.set.Evaluate(c.after.view, call.Connection())
@@ -42,11 +48,42 @@ func (c *checker) plan(call declared.Call, reason string) error {
 	return nil
 }
 
+// planOpenEnds gives each prepared service the rules for its declared calls at its own end, although that is still open.
+// If its namespace is closed before its first run, no traffic shows what it needs.
+func (c *checker) planOpenEnds(all []dependency) {
+	written := c.written()
+	for _, d := range all {
+		calls := d.calls(d.ports)
+		isFact := !d.hint && d.obstacle == "" && !d.onlyServer && len(calls) == 1 && calls[0].Port != 0
+		if !isFact {
+			continue
+		}
+
+		intent := calls[0].Intent(d.reason)
+		intent.Ahead = true
+		if w := d.ends.Client; w != nil && c.prepared[w.Service] {
+			intent.Only = append(intent.Only, policy.Egress)
+		}
+		if w := d.ends.Server; w != nil && c.prepared[w.Service] {
+			intent.Only = append(intent.Only, policy.Ingress)
+		}
+		if intent.Only != nil && written.allows(calls[0]) {
+			_ = c.writer.Allow(intent) // the release does not depend on this rule
+		}
+	}
+}
+
+// written returns the state after the release, with the rules that are planned so far.
+func (c *checker) written() *state {
+	s := *c.after
+	s.set = effect.Lasting(c.writer.Result())
+	return &s
+}
+
 // recordAnswers records who may call each published port of the release, so that neither "policy generate" nor protect
 // asks again. An answer is recorded only if the policies implement it. Opening a load balancer implies one.
 func (c *checker) recordAnswers() error {
-	written := *c.after
-	written.set = effect.Lasting(c.writer.Result())
+	written := c.written()
 	recorded := proposal.Recorded(c.after.set.Policies()...)
 	for _, e := range c.after.entrances(c.release) {
 		fromWorld := declared.Call{Outside: declared.World(), Server: e.server, Protocol: e.port.Protocol, Port: e.port.Port}

@@ -15,8 +15,8 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// expectedPeerRisks names the workloads that rules allow, and that neither run nor have a policy. The release check
-// prepares a job in that way: while its own end is open, that gets no rule.
+// expectedPeerRisks names the workloads that rules allow, and that neither run nor have a policy. Only a release
+// check that knows the running services also writes the rules at their own end.
 func (r *Run) expectedPeerRisks() []string {
 	if r.Facts.Team { // it cannot list the workloads
 		return nil
