@@ -22,6 +22,7 @@ const maxUnwritten = 4096
 type workload struct {
 	identity *identity.Workload
 	period   api.ProtectionPeriod // the current one, without an end
+	basis    basis                // of period
 
 	active   rules
 	previous rules // zero once no record of theirs can arrive
@@ -32,6 +33,15 @@ type workload struct {
 	open   map[socket]*entry // at the last listing
 	listed time.Time
 	idle   bool // it has had no new TCP connection since
+}
+
+// basis has all that a workload's protection depends on. A replaced peer changes none of it, but reconciles every workload.
+type basis struct {
+	identity *identity.Workload
+	attached bool
+	policies *policy.Set
+	mode     policy.Mode
+	problem  string
 }
 
 // rules are the policies and the mode that a workload had for a time.
@@ -76,9 +86,14 @@ func (r *Recorder) Confirm(id string) {
 	}
 	w.losses, w.checked = confirmed.Losses, now
 
+	next := w.period
+	if b := (basis{me, attached, confirmed.Policies, confirmed.Mode, confirmed.Problem}); b != w.basis {
+		w.basis = b
+		next = r.periodOf(b)
+		next.Time = w.period.Time
+	}
+
 	// Periods also end on the hour, so that each file is complete without the earlier ones.
-	next := r.periodOf(me, confirmed, attached)
-	next.Time = w.period.Time
 	if next != w.period || !now.Truncate(rowfile.FilePeriod).Equal(next.Time.Truncate(rowfile.FilePeriod)) {
 		at := now
 		if weakens(w.period, next) {
@@ -119,20 +134,21 @@ func (w *workload) follow(c dataplane.Confirmed, now time.Time) {
 }
 
 // periodOf returns the protection that confirmed rules give, without times.
-func (r *Recorder) periodOf(w *identity.Workload, c dataplane.Confirmed, attached bool) api.ProtectionPeriod {
+func (r *Recorder) periodOf(b basis) api.ProtectionPeriod {
+	w := b.identity
 	p := api.ProtectionPeriod{Node: r.env.Config.Node, Workload: state.RulesKey(w), Service: w.Service.String()}
 	switch {
-	case !attached:
+	case !b.attached:
 		p.Protection = api.Protection{Status: api.ProtectionNone, Reason: "the daemon has not attached it"}
-	case c.Problem != "":
-		p.Protection = api.Protection{Status: api.ProtectionUnconfirmed, Reason: c.Problem}
+	case b.problem != "":
+		p.Protection = api.Protection{Status: api.ProtectionUnconfirmed, Reason: b.problem}
 	default:
 		isolated := func(d policy.Direction) bool {
-			return slices.ContainsFunc(c.Policies.About(w, d), func(p *policy.Policy) bool { return p.Isolates(d) })
+			return slices.ContainsFunc(b.policies.About(w, d), func(p *policy.Policy) bool { return p.Isolates(d) })
 		}
-		p.Protection = state.ProtectionBy(c.Policies, c.Mode, w)
-		p.Mode, p.Ingress, p.Egress = c.Mode.String(), isolated(policy.Ingress), isolated(policy.Egress)
-		p.AnyClient = admitsAnyClient(c.Policies, w)
+		p.Protection = state.ProtectionBy(b.policies, b.mode, w)
+		p.Mode, p.Ingress, p.Egress = b.mode.String(), isolated(policy.Ingress), isolated(policy.Egress)
+		p.AnyClient = admitsAnyClient(b.policies, w)
 	}
 	return p
 }
