@@ -114,7 +114,15 @@ func (ns *Namespace) checkNodeQueries(trust time.Duration) (repairs []string, er
 // drainTime is far longer than the kernel needs to read a query.
 const drainTime = 20 * time.Millisecond
 
-// drainRemovedFilter is like drainFormerFilters for the filter in the namespace, if changes delete it for good.
+// drain flushes the chains that send queries to a filter, before that is deleted. The kernel empties its maps at once,
+// which would deny the queries that it is reading.
+func (ns *Namespace) drain(flushes []Change) {
+	if len(flushes) > 0 && ns.commit(flushes) == nil { // the filter is deleted in any case
+		time.Sleep(drainTime)
+	}
+}
+
+// drainRemovedFilter drains the filter in the namespace, if changes delete it for good.
 func (ns *Namespace) drainRemovedFilter(changes []Change) {
 	var flushes []Change
 	for _, c := range changes {
@@ -130,13 +138,10 @@ func (ns *Namespace) drainRemovedFilter(changes []Change) {
 			}
 		}
 	}
-	if len(flushes) > 0 && ns.commit(flushes) == nil { // it is deleted in any case
-		time.Sleep(drainTime)
-	}
+	ns.drain(flushes)
 }
 
-// drainFormerFilters stops sending queries to the tables that v0.6.0 had beside each guard, before they are deleted. The
-// kernel empties their maps at once, which would deny the queries that it is reading.
+// drainFormerFilters drains the tables that v0.6.0 had beside each guard.
 func (ns *Namespace) drainFormerFilters() {
 	if ns.have == nil {
 		return
@@ -148,7 +153,5 @@ func (ns *Namespace) drainFormerFilters() {
 			changes = append(changes, Change{Op: FlushChain, Table: t, Name: entry.Name, Chain: entry})
 		}
 	}
-	if len(changes) > 0 && ns.commit(changes) == nil { // they are deleted in any case
-		time.Sleep(drainTime)
-	}
+	ns.drain(changes)
 }
