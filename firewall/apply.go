@@ -192,7 +192,7 @@ func (ns *Namespace) applyOnce(want *Ruleset) (int, error) {
 // tighten applies a change that revokes permissions; see [Namespace.Apply] for the order.
 func (ns *Namespace) tighten(want *Ruleset, rules, guards ruleset.Phases, revocation ruleset.Revocation) error {
 	spec := ruleset.SpecOf(want)
-	ingress := sync.OnceValue(func() *ruleset.SidePermissions { return ruleset.NewSidePermissions(spec.Sides.Ingress) })
+	ingress := sync.OnceValue(func() *ruleset.SidePermissions { return ruleset.NewSidePermissions(ruleset.SpecOf(want).Sides.Ingress) })
 	remember, restore := recordExactRequests(ingress, guards.Less)
 	if err := ns.commitAll(append(guards.More, remember...), rules.More); err != nil {
 		return err

@@ -51,7 +51,8 @@ func (ns *Namespace) deleteRevokedRecords(tables []*Table, spec Spec, revocation
 	if revocation.Only(identity.TCP) && !ruleset.Filters(spec, policy.Egress) {
 		return nil // only egress rules use the records of TCP, and the change that adds such rules checks all records
 	}
-	permissions := sync.OnceValue(func() *ruleset.Permissions { return ns.permissions(spec) })
+	kept := spec // only this copy moves to the heap, and most calls have returned by now
+	permissions := sync.OnceValue(func() *ruleset.Permissions { return ns.permissions(kept) })
 	flushes := clearUDPCache(tables, revocation)
 	for try := 1; ; try++ {
 		lastTry := try == deleteRecordsTries

@@ -81,12 +81,17 @@ func (m *masquerade) put(w *workload, addrs []netip.Addr) {
 	if m.layout == nil || have.Equal(want) { // without a table, start writes the spec later
 		return
 	}
-	for _, spec := range append(ruleset.Transition(have, want), want) {
-		plan := m.layout.put(w.id, masqueraded(spec))
-		if !plan.isEmpty() {
-			m.pending = cmp.Or(m.pending, &pendingPlans{})
-			m.pending.plans = append(m.pending.plans, plan)
-		}
+	for _, spec := range ruleset.Transition(have, want) {
+		m.plan(w.id, spec)
+	}
+	m.plan(w.id, want)
+}
+
+// plan adds one step of a workload's update to the pending plans.
+func (m *masquerade) plan(id string, spec ruleset.Spec) {
+	if plan := m.layout.put(id, masqueraded(spec)); !plan.isEmpty() {
+		m.pending = cmp.Or(m.pending, &pendingPlans{})
+		m.pending.plans = append(m.pending.plans, plan)
 	}
 }
 
