@@ -40,11 +40,11 @@ var commandsUsing = map[flagGroups][]string{
 		"adopt", "alerts ack", "alerts mute", "audit", "audit verify", "cluster forget", "cluster keys install", "cluster keys list",
 		"cluster keys remove", "cluster keys use", "cluster leave", "cluster merge",
 		"cluster status", "doctor", "policy confirm", "policy lint", "rules",
-		"status", "upgrade-check", "alerts quarantine",
+		"status", "support-bundle", "upgrade-check", "alerts quarantine",
 	},
 	scopeFlags | connectionFlags: {"ui"},
 	scopeFlags | outputFlag:      {"policy convert", "policy explain"},
-	connectionFlags:              {"flows export", "support-bundle"},
+	connectionFlags:              {"flows export"},
 	outputFlag:                   {"policy engines", "policy test", "policy verdicts", "policy verify", "version"},
 	0:                            {"cluster keys generate", "policy keygen", "policy schema", "policy sign"},
 }

@@ -49,8 +49,8 @@ Use - as FILE to write to stdout, for example from inside a pod.`,
 			if err := errors.Join(writeBundle(f, parts), f.Close()); err != nil {
 				return errors.Join(err, os.Remove(file))
 			}
-			_, err = fmt.Fprintf(a.Out, "%s written; review it before you share it\n", file)
-			return err
+			result := map[string]string{"file": file}
+			return a.Print(result, func() { fmt.Fprintf(a.Out, "%s written; review it before you share it\n", file) })
 		},
 	}
 	cmd.Flags().StringVar(&confDir, "cni-conf-dir", defaultConfDir, "`folder` that contains the runtime's CNI configuration")
