@@ -57,7 +57,7 @@ func (a *app) root() *cobra.Command {
 
 Commands use the daemon on this machine. As "kubectl bulkhead", or with --context, they use a Kubernetes cluster.
 
-Exit codes: 0 success, 1 error, 2 invalid usage, 3 refused or denied, 4 protect has steps left,
+Exit codes: 0 success, 1 error, 2 invalid usage, 3 refused or denied, 4 further steps are needed,
 130 or 143 interrupted by SIGINT or SIGTERM.`,
 		Version:       cli.ReadBuild().String(),
 		SilenceErrors: true,

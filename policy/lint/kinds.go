@@ -321,7 +321,7 @@ var kinds = []Kind{
 		Title:    "The mesh's tunnel port is closed",
 		Why:      "In an ambient mesh connections arrive on TCP 15008; a policy that allows only other ports blocks them.",
 		Fix: "Allow TCP 15008 from the mesh's members; " +
-			"the connection inside the tunnel is evaluated in the workload's own namespace.",
+			"they then reach every TCP port, so restrict ports with the mesh's own policy.",
 	},
 	{
 		ID:       checkExpired,

@@ -52,6 +52,9 @@ func defaultText(v reflect.Value) string {
 	if _, mode := v.Interface().(policy.Mode); v.IsZero() && !mode && v.Kind() != reflect.Bool {
 		return ""
 	}
+	if _, hasOwnTable := v.Interface().(History); hasOwnTable {
+		return ""
+	}
 	text := fmt.Sprint(v.Interface())
 	if d, ok := v.Interface().(time.Duration); ok {
 		text = strings.Replace(strings.Replace(d.String(), "m0s", "m", 1), "h0m", "h", 1)
