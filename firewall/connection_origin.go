@@ -13,7 +13,8 @@ import (
 //
 // A listener shows that its connections are incoming, but a server closes it to drain them. The counters of a socket
 // then still show its origin, unless they are inconsistent. Closing an allowed connection is the worse error, so an
-// accepted connection on a port that the kernel also gives to clients stays unknown.
+// accepted connection on a port that the kernel also gives to clients stays unknown. An origin is confirmed if the
+// counters and the local port agree on it.
 func (ns *Namespace) orient(sockets sockdiag.Sockets) {
 	firstEphemeral := sync.OnceValue(func() uint16 {
 		first, _ := ClientPorts(ns.path) // zero if the namespace is gone
@@ -30,8 +31,12 @@ func (ns *Namespace) orient(sockets sockdiag.Sockets) {
 		s := &sockets.Open[i]
 		switch port := s.Local.Port(); {
 		case sockets.Listening[port]:
+			s.Confirmed = s.Origin == sockdiag.Accepted
 			s.Origin = sockdiag.Accepted
-		case s.Origin == sockdiag.Dialed, port < firstEphemeral(): // the counters decide
+		case port < firstEphemeral(): // the counters decide
+			s.Confirmed = s.Origin == sockdiag.Accepted
+		case s.Origin == sockdiag.Dialed:
+			s.Confirmed = !accepting[port]
 		case accepting[port] || ns.wasServed(*s):
 			s.Origin = sockdiag.Unknown
 		default:

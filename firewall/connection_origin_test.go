@@ -19,7 +19,14 @@ import (
 // acceptOnce returns both ends of a connection whose listener is closed.
 func acceptOnce(t *testing.T, client, server *testWorkload, port uint16) (dialed, accepted net.Conn) {
 	t.Helper()
-	var l net.Listener
+	dialed, accepted, l := acceptFirst(t, client, server, port)
+	l.Close()
+	return dialed, accepted
+}
+
+// acceptFirst returns both ends of the first connection of a new listener.
+func acceptFirst(t *testing.T, client, server *testWorkload, port uint16) (dialed, accepted net.Conn, l net.Listener) {
+	t.Helper()
 	to := netip.AddrPortFrom(server.v4, port)
 	err := netns.Enter(server.path, func() (err error) {
 		l, err = net.Listen("tcp", to.String())
@@ -28,7 +35,7 @@ func acceptOnce(t *testing.T, client, server *testWorkload, port uint16) (dialed
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer l.Close()
+	t.Cleanup(func() { l.Close() })
 	if dialed, err = client.dial("tcp", to, kerneltest.Patience(true)); err == nil {
 		accepted, err = l.Accept()
 	}
@@ -36,7 +43,7 @@ func acceptOnce(t *testing.T, client, server *testWorkload, port uint16) (dialed
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { dialed.Close(); accepted.Close() })
-	return dialed, accepted
+	return dialed, accepted, l
 }
 
 func deliver(from, to net.Conn) error {
@@ -76,6 +83,39 @@ func TestDrainingServer(t *testing.T) {
 				server.apply(t, policy.Enforce, both(egress(), ingress()))
 				if err := deliver(request, client); !errors.Is(err, syscall.ECONNABORTED) {
 					t.Errorf("the revoked incoming connection: %v", err)
+				}
+			})
+		}
+	}
+}
+
+// A permission for all ports of a peer matches the ephemeral port of a connection in the opposite direction.
+func TestWidePermissionKeepsOnlyItsDirection(t *testing.T) {
+	t.Parallel()
+	for _, guarded := range []bool{true, false} {
+		for _, revoked := range []policy.Direction{policy.Ingress, policy.Egress} {
+			t.Run(fmt.Sprintf("guarded=%v/%v", guarded, revoked), func(t *testing.T) {
+				node := newTestNode(t)
+				w, peer := node.workload(t), node.workload(t)
+				if !guarded {
+					w.unguarded()
+				}
+				allPorts := policy.Entry{Peer: netip.PrefixFrom(peer.v4, 32)}
+				w.apply(t, policy.Enforce, both(egress(allPorts), ingress(allPorts)))
+				client, incoming, _ := acceptFirst(t, peer, w, 80)
+				outgoing, server, _ := acceptFirst(t, w, peer, 80)
+
+				next := both(egress(allPorts), ingress())
+				if revoked == policy.Egress {
+					next = both(egress(), ingress(allPorts))
+				}
+				w.apply(t, policy.Enforce, next)
+
+				results := map[policy.Direction]error{policy.Ingress: deliver(incoming, client), policy.Egress: deliver(outgoing, server)}
+				for d, err := range results {
+					if d == revoked && !errors.Is(err, syscall.ECONNABORTED) || d != revoked && err != nil {
+						t.Errorf("the connection of %v: got %v, want it closed: %t", d, err, d == revoked)
+					}
 				}
 			})
 		}

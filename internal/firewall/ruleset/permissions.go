@@ -133,7 +133,7 @@ func (r *Permissions) Allows(d policy.Direction, k Access) bool {
 }
 
 // AllowSocket reports whether policy allows a TCP connection. If its origin is unknown, either direction can allow it.
-// Otherwise the opposite direction can too, but only through an entry and not by being open.
+// If it is not confirmed, the opposite direction can too, but only through an entry and not by being open.
 func (r *Permissions) AllowSocket(s sockdiag.Socket) bool {
 	peer := s.Remote.Addr()
 	if peer.IsLoopback() || peer == s.Local.Addr() || r.own[peer] {
@@ -145,9 +145,9 @@ func (r *Permissions) AllowSocket(s sockdiag.Socket) bool {
 		return r.Ingress.Allows(incoming) || r.egress.Allows(outgoing)
 	}
 	if s.Origin == sockdiag.Accepted {
-		return r.Ingress.Allows(incoming) || r.egress.allowsExplicitly(outgoing)
+		return r.Ingress.Allows(incoming) || !s.Confirmed && r.egress.allowsExplicitly(outgoing)
 	}
-	return r.egress.Allows(outgoing) || r.Ingress.allowsExplicitly(incoming)
+	return r.egress.Allows(outgoing) || !s.Confirmed && r.Ingress.allowsExplicitly(incoming)
 }
 
 // AllowReply evaluates an element of the reply set "served": peer, protocol and own port. For ICMP the element is an

@@ -51,6 +51,7 @@ type Socket struct {
 	Local, Remote netip.AddrPort
 	Family        uint8
 	Origin        Origin   // set by [Conn.TCP]
+	Confirmed     bool     // set by a caller that has a second, independent sign of Origin
 	id            [48]byte // struct inet_diag_sockid
 }
 
