@@ -34,6 +34,9 @@ type Evidence struct {
 	Unread      []string                    // why Unseen may be incomplete
 	Quarantines state.Quarantines           // the quarantines of all nodes; if nil, those of the plan's state apply
 
+	// LookedUp has the outside names that each service has looked up, sorted.
+	LookedUp map[string][]string
+
 	// PoliciesUnknown means that the policies before the change are not known. An edge then counts as allowed by them
 	// if it has ever passed.
 	PoliciesUnknown bool

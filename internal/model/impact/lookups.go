@@ -7,9 +7,11 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/directory"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/resolve"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/effect"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -36,6 +38,41 @@ func lookupRows(u *effect.Universe, subject *effect.Party, versions [][2]*policy
 					row.Loses = "DNS lookups"
 				}
 				out = append(out, row)
+			}
+		}
+	}
+	return out
+}
+
+// lookupRisks describes the observed lookups that a change would begin to stop, such as those of SRV records. It omits the
+// names that the client has called, because the verdict of a call includes its lookup.
+func (c *comparison) lookupRisks() (out []string) {
+	if len(c.LookedUp) == 0 {
+		return nil
+	}
+	covered := map[CalledName]bool{}
+	for i := range c.Edges {
+		e := &c.Edges[i]
+		for _, name := range slices.Concat(e.NameList(), e.MergedNames()) {
+			covered[CalledName{e.Client.Service, name}] = true
+		}
+	}
+
+	words := directory.WordsOf(c.View)
+	after := c.before.With(c.After, c.Modes)
+	for _, w := range slices.Concat(c.View.Workloads, c.View.Past(c.At)) {
+		names := c.LookedUp[w.Service.String()]
+		if len(names) == 0 || c.namespace != "" && w.Namespace != c.namespace {
+			continue
+		}
+		now, next := c.before.LookupsOf(w), after.LookupsOf(w)
+		if !next.Enforced() || next.Same(now) {
+			continue
+		}
+		for _, name := range names {
+			if key := (CalledName{w.Service, name}); !covered[key] && now.Verdict(name) != policy.Deny && next.Verdict(name) == policy.Deny {
+				covered[key] = true
+				out = append(out, fmt.Sprintf("%s has looked up %s, which would get NXDOMAIN", words.Service(w.Service), quote.Text(name)))
 			}
 		}
 	}

@@ -14,10 +14,10 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy/simulate"
 )
 
-// risks describes traffic that was never observed and that a change would begin to deny.
+// risks describes what a change would begin to deny, apart from the observed calls.
 func (c *comparison) risks() []string {
 	edges := flow.Resolve(c.Edges, c.View)
-	out := slices.Concat(c.Unread, c.dependencyRisks(), c.portRisks(edges), c.addressRisks(edges), c.upstreamRisks(edges))
+	out := slices.Concat(c.Unread, c.dependencyRisks(), c.portRisks(edges), c.addressRisks(edges), c.upstreamRisks(edges), c.lookupRisks())
 	if more := len(out) - change.MaxWarnings; more > 0 {
 		out = append(out[:change.MaxWarnings], fmt.Sprintf("and %d more; see: bulkhead review", more))
 	}

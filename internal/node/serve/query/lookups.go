@@ -45,6 +45,24 @@ func restrictsLookups(s *state.State) bool {
 	return slices.ContainsFunc(s.Policies.Set.Policies(), func(p *policy.Policy) bool { return p.Spec.Lookups != nil })
 }
 
+// lookedUp returns the outside names that each service has looked up on any node, if a state restricts lookups.
+func (q *Service) lookedUp(ctx context.Context, s *state.State) map[string][]string {
+	if !restrictsLookups(s) {
+		return nil
+	}
+	nodes, _, _ := q.gatherLookups(ctx) // the survey names the nodes that do not answer
+
+	names := map[string][]string{}
+	for _, node := range nodes {
+		for service, r := range node.Records {
+			if r != nil {
+				names[service] = ordered.Union(names[service], slices.Collect(maps.Keys(r.Found)), slices.Collect(maps.Keys(r.Requested)))
+			}
+		}
+	}
+	return names
+}
+
 // membersOf returns the workloads that policies can select, by service.
 func membersOf(view *identity.View) map[string][]*identity.Workload {
 	members := map[string][]*identity.Workload{}

@@ -44,7 +44,11 @@ func (q *Service) Preview(ctx context.Context, r api.ApplyRequest) (api.Preview,
 func (q *Service) previewPlan(ctx context.Context, p *desired.Plan) api.Preview {
 	var survey *impact.Evidence
 	if impact.CanDeny(&p.Plan) {
-		survey = q.Survey(ctx)
+		var running sync.WaitGroup
+		running.Go(func() { survey = q.Survey(ctx) })
+		names := q.lookedUp(ctx, p.Base().With(p.After, p.Modes))
+		running.Wait()
+		survey.LookedUp = names
 	}
 	return impact.Of(&p.Plan, q.Evidence(survey), api.NamespaceOf(ctx))
 }
