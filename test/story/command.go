@@ -55,6 +55,7 @@ type output struct {
 	Obstacles []string
 	Commands  []string
 	Breaks    []edge // of a preview
+	Risks     []string
 	Order     struct{ Gaps []string }
 	Result    *struct{} // nil unless something was stored
 

@@ -18,6 +18,7 @@ const (
 const (
 	changesUnderTraffic = "changes under traffic"
 	allowedInFlight     = "allowed exchanges during changes"
+	revokedInFlight     = "open connections that were revoked"
 	deniedInFlight      = "denied attempts during changes"
 	namedGaps           = "streams that a printed risk excused"
 	changedVerdicts     = "changed verdicts"

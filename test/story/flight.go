@@ -117,10 +117,11 @@ func (f *flight) without(happen func()) {
 	happen()
 }
 
-// finish ends the traffic of a change. It returns the streams whose verdicts are still the same, with their results.
-func (f *flight) finish(after matrix) []*stream {
+// finish ends the traffic of a change. It returns the streams whose verdicts are still the same, with their results,
+// and the open connections that are now denied.
+func (f *flight) finish(after matrix) (steady, revoked []*stream) {
 	f.pause()
-	steady := filter(f.streams, func(s *stream) bool { return !s.ended && s.verdict(after) == answerOf(s.passes) })
+	steady = filter(f.streams, func(s *stream) bool { return !s.ended && s.verdict(after) == answerOf(s.passes) })
 	awaitResults(steady)
 	for range 2 { // each end of a connection sends once more
 		for _, s := range steady {
@@ -129,10 +130,13 @@ func (f *flight) finish(after matrix) []*stream {
 		awaitResults(steady)
 	}
 
+	revoked = filter(f.streams, func(s *stream) bool { return !s.ended && s.kind.held && s.path.call.isTCP() && s.verdict(after) == no })
+	awaitEnds(revoked)
+
 	f.closeIf(func(s *stream) bool {
 		return !s.kind.held || !s.path.call.isTCP() || s.fault != nil || !slices.Contains(steady, s)
 	})
-	return steady
+	return steady, revoked
 }
 
 func (f *flight) closeIf(matches func(*stream) bool) {

@@ -102,6 +102,12 @@ func (k *checker) hasNoThirdState(t *turn) {
 				"%v is blocked before and after, but %d of %d attempts passed", s, s.answered, s.exchanges)
 		}
 	}
+	for _, s := range t.revoked {
+		if s.path.call.server != t.moved { // the verdict is that of the name's new address
+			k.counts[revokedInFlight]++
+			k.require(t, "outlives-"+k.kindOf(s.path.call), s.fault != nil, "%v is blocked now, but still delivers data", s)
+		}
+	}
 	if len(t.streams) > 0 && !maps.Equal(t.before.inputs, t.after.inputs) {
 		k.counts[changesUnderTraffic]++
 	}

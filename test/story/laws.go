@@ -25,7 +25,7 @@ var laws = []law{
 	{"a release that passes simulate --strict breaks no declared call, and opens nothing", (*checker).releaseIsSafe},
 	{"a confirmed change stays until another reverts it, or an alert says that it was lost", (*checker).changesStay},
 	{"with -n, a command reads and changes only that project, and the other end of a named call", (*checker).staysInProject},
-	{"during a step, a call whose verdict stays never gets the other one, and no alert blames a container", (*checker).hasNoThirdState},
+	{"during a step, a call whose verdict stays never gets the other one, a revoked connection ends, and no alert blames a container", (*checker).hasNoThirdState},
 	{"every call and change is in the history as it happened, or in a stated gap", (*checker).historyIsTrue},
 }
 

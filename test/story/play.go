@@ -48,6 +48,7 @@ type turn struct {
 	commit   *folderCommit // nil unless the user has a folder on a host
 
 	streams    []*stream     // that kept flowing, and whose verdicts are the same before and after
+	revoked    []*stream     // the open connections that it has denied
 	unattended map[call]bool // like sent, while a daemon was down
 	stopped    string        // the host of that daemon
 }
@@ -190,7 +191,7 @@ func (p *player) turn(verb string, happen func(t *turn)) *turn {
 		}
 	}
 	if isUnderTraffic {
-		t.streams = p.flight.finish(t.after)
+		t.streams, t.revoked = p.flight.finish(t.after)
 	}
 	p.now = t.after
 	p.turns++

@@ -67,7 +67,7 @@ func (r *report) text(on []string) string {
 		fmt.Fprintf(&b, "  %s: %d\n", name, r.counts[partCounter("platform "+name)])
 	}
 
-	for _, name := range []string{changesUnderTraffic, allowedInFlight, deniedInFlight, namedGaps, changedVerdicts, checkedVerdicts} {
+	for _, name := range []string{changesUnderTraffic, allowedInFlight, deniedInFlight, revokedInFlight, namedGaps, changedVerdicts, checkedVerdicts} {
 		fmt.Fprintf(&b, "%s: %d\n", name, r.counts[name])
 	}
 	for _, name := range []string{commandCPU, daemonCPU} {

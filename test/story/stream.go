@@ -128,3 +128,17 @@ func awaitResults(streams []*stream) {
 		s.waiting, s.fault = false, cmp.Or(s.fault, errPending)
 	}
 }
+
+// awaitEnds waits until connections deliver no more data. One that continues has no fault afterwards.
+func awaitEnds(streams []*stream) {
+	poll(longWait, func() bool {
+		streams = filter(streams, func(s *stream) bool {
+			s.carrier.send()
+			if s.fault = s.carrier.receive(); s.fault == errRetransmitted {
+				s.fault = nil
+			}
+			return s.fault == nil
+		})
+		return len(streams) == 0
+	})
+}
