@@ -13,13 +13,16 @@ import (
 //
 // A listener shows that its connections are incoming, but a server closes it to drain them. The counters of a socket
 // then still show its origin, unless they are inconsistent. Closing an allowed connection is the worse error, so an
-// accepted connection on a port that the kernel also gives to clients stays unknown. An origin is confirmed if the
-// counters and the local port agree on it.
+// accepted connection on a port that the kernel also gives to clients stays unknown. An origin is confirmed if two
+// independent signs agree on it.
 func (ns *Namespace) orient(sockets sockdiag.Sockets) {
 	firstEphemeral := sync.OnceValue(func() uint16 {
 		first, _ := ClientPorts(ns.path) // zero if the namespace is gone
 		return first
 	})
+	fromClientPort := func(s *sockdiag.Socket) bool {
+		return s.Local.Port() < firstEphemeral() && firstEphemeral() <= s.Remote.Port()
+	}
 	accepting := map[uint16]bool{}
 	for _, s := range sockets.Open {
 		if s.Origin == sockdiag.Accepted {
@@ -31,7 +34,8 @@ func (ns *Namespace) orient(sockets sockdiag.Sockets) {
 		s := &sockets.Open[i]
 		switch port := s.Local.Port(); {
 		case sockets.Listening[port]:
-			s.Confirmed = s.Origin == sockdiag.Accepted
+			// One failed transmission leaves the counters inconsistent for good.
+			s.Confirmed = s.Origin == sockdiag.Accepted || s.Origin == sockdiag.Unknown && fromClientPort(s)
 			s.Origin = sockdiag.Accepted
 		case port < firstEphemeral(): // the counters decide
 			s.Confirmed = s.Origin == sockdiag.Accepted
