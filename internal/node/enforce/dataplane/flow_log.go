@@ -92,9 +92,6 @@ func (dp *Manager) routineGuards(ctx context.Context) error {
 			return // a guard may briefly outlive its workload
 		}
 		r.Workload = w.id
-		if r.Event == flow.Raw && w.causedByChange(&r) {
-			return
-		}
 		if r.Event == flow.Spoof && r.Client.Is6() {
 			dp.awaitAddress(ctx, w, r)
 			return
@@ -116,7 +113,7 @@ func (dp *Manager) Counters() api.Counters {
 	}
 }
 
-// Report passes on a flow record of a workload, unless it belongs to a trace probe.
+// Report passes on a flow record of a workload, unless a trace probe or a change of its rules has caused it.
 func (dp *Manager) Report(id string, r flow.Record) {
 	if r.Event == flow.Spoof {
 		if me := dp.index.View().Workload(id); me != nil {
@@ -128,6 +125,9 @@ func (dp *Manager) Report(id string, r flow.Record) {
 	}
 	report := true
 	if w := dp.lookup(id); w != nil {
+		if r.Event == flow.Raw && w.causedByChange(&r) {
+			return
+		}
 		if r.Direction == policy.Egress {
 			w.names.Use(r.Server)
 		}
