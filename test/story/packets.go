@@ -31,6 +31,8 @@ type probe struct {
 	backDoor bool // it only matters if it passes
 	insists  bool // a query that is repeated after a negative answer
 
+	viaService bool
+
 	fd     int
 	passed bool
 }
@@ -152,6 +154,7 @@ func (w *world) connections(c call) (out []*probe) {
 		}
 		if server.isReachedByService(c) {
 			add(w.newest(c.client).space, netip.Addr{}, server.clusterIP)
+			out[len(out)-1].viaService = true
 		}
 	}
 	return out
@@ -234,10 +237,26 @@ func (p *probe) open() (err error) {
 	if p.query != nil {
 		kind = unix.SOCK_DGRAM
 	}
-	if p.fd, err = unix.Socket(domain, kind|unix.SOCK_NONBLOCK|unix.SOCK_CLOEXEC, 0); err != nil || !p.source.IsValid() {
+	if p.fd, err = unix.Socket(domain, kind|unix.SOCK_NONBLOCK|unix.SOCK_CLOEXEC, 0); err != nil {
 		return err
 	}
+	p.limitPorts()
+	if !p.source.IsValid() {
+		return nil
+	}
 	return unix.Bind(p.fd, sockaddr(netip.AddrPortFrom(p.source, 0)))
+}
+
+// limitPorts gives the calls to Services other local ports than direct calls. A BPF datapath keeps the client's port, so
+// two connections could look the same to a backend, and reset each other.
+func (p *probe) limitPorts() {
+	const size = 14000
+	first := uint32(32768)
+	if p.viaService {
+		first += size
+	}
+	ports := (first+size-1)<<16 | first
+	_ = unix.SetsockoptInt(p.fd, unix.IPPROTO_IP, unix.IP_LOCAL_PORT_RANGE, int(ports)) // a kernel without it has no such datapath
 }
 
 // transmit starts the connection, or sends the query. An error shows as a missing answer.
