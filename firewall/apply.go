@@ -77,6 +77,7 @@ func (ns *Namespace) applyTables(want *Ruleset) (int, error) {
 			if certain {
 				ns.keepVerified(before, want)
 			}
+			ns.takenOver = true
 			ns.syncStandby()
 			return total, nil
 		}

@@ -12,7 +12,7 @@ import (
 // all of its queued packets (nf_queue_nf_hook_drop). Further responses pass unread until resume is called.
 //
 // It does nothing if names stay enforced: a client repeats a query whose response is lost, but would be denied the
-// addresses of an unread one.
+// addresses of an unread one. The first Apply is the exception, if responses have passed unread until then.
 func (ns *Namespace) drainQueue(changes []Change) (resume func()) {
 	removesHook := func(c Change) bool {
 		return c.Table.Place == InWorkload && (c.Op == DeleteTable || c.Op == DeleteChain && c.Chain.Hook != nil)
@@ -22,7 +22,8 @@ func (ns *Namespace) drainQueue(changes []Change) (resume func()) {
 	}
 	spec := ruleset.SpecOf(ns.applied)
 	trip, reset := ruleset.BypassQueue(ruleset.FindTable(ns.have, ns.ownTable()))
-	if trip == nil || spec.Mode == policy.Enforce && ruleset.AllowsNames(spec) || ns.commit(trip) != nil {
+	mustRead := spec.Mode == policy.Enforce && ruleset.AllowsNames(spec) && (ns.takenOver || spec.AnswersClosed)
+	if trip == nil || mustRead || ns.commit(trip) != nil {
 		return func() {}
 	}
 

@@ -1,10 +1,12 @@
 package firewall
 
 import (
+	"sync"
 	"testing"
 
 	"golang.org/x/net/dns/dnsmessage"
 
+	"github.com/bulkhead-firewall/bulkhead/internal/firewall/ruleset"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -31,5 +33,63 @@ func TestQueuedAnswerOutlastsRemovedHook(t *testing.T) {
 	_ = c.SetDeadline(deadline(true))
 	if _, err := c.Read(make([]byte, 512)); err != nil {
 		t.Errorf("the response is lost: %v", err)
+	}
+}
+
+// While names are enforced, a response may neither pass unread nor be lost with the hook of a filter.
+func TestQueuedAnswerOutlastsEndOfFilter(t *testing.T) {
+	l := newDNSLab(t, false, policy.NameEntry{Name: "api.example"})
+	l.zone.serve(func(string, dnsmessage.Type) []dnsmessage.Resource { return nil })
+	queued, changed := make(chan struct{}), make(chan struct{})
+	holdFirst := sync.OnceFunc(func() { close(queued); <-changed })
+	release := sync.OnceFunc(func() { close(changed) })
+	defer release()
+	l.onResponse = func([]byte) { holdFirst() }
+	l.apply(policy.Enforce)
+	l.read()
+
+	filter, err := NewQueryFilter([]string{"api.example"}, false)
+	if err != nil {
+		t.Fatal(err)
+	}
+	spec := l.spec(policy.Enforce)
+	change := func(next QueryFilter) {
+		active := spec.Queries
+		spec.Queries = next
+		spec.Queries = ruleset.KeepQueryHooks(active, spec)
+		if _, err := l.client.ns.Apply(Compile(spec)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	c := l.dialDNS("udp", false)
+	defer c.Close()
+	ask := func(name string, meanwhile func()) dnsmessage.RCode {
+		t.Helper()
+		if _, err := c.Write(dnsQuery(1, name, dnsmessage.TypeA)); err != nil {
+			t.Fatal(err)
+		}
+		meanwhile()
+		_ = c.SetDeadline(deadline(true))
+		response := make([]byte, 512)
+		if _, err := c.Read(response); err != nil {
+			t.Fatalf("the response for %s is lost: %v", name, err)
+		}
+		header, _ := new(dnsmessage.Parser).Start(response)
+		return header.RCode
+	}
+
+	change(filter)
+	ask("api.example", func() {
+		<-queued
+		change(QueryFilter{})
+		change(QueryFilter{})
+		release()
+	})
+	if got := ask("other.example", func() {}); got != dnsmessage.RCodeSuccess {
+		t.Errorf("without the filter: got %v, want the resolver's response", got)
+	}
+	change(filter)
+	if got := ask("other.example", func() {}); got != dnsmessage.RCodeNameError {
+		t.Errorf("with the filter again: got %v, want NXDOMAIN", got)
 	}
 }

@@ -59,6 +59,7 @@ type Namespace struct {
 	have           *Ruleset      // the active rules
 	dirty          bool          // have may be outdated, so the rules must be read before the next change
 	applied        *Ruleset      // the argument of the latest Apply, or nil
+	takenOver      bool          // an Apply has succeeded
 	verified       [2]verified   // the last verification, indexed by Place
 	intactAt       time.Time     // time of Open, or of the last check that found no drift
 	closed         bool

@@ -41,6 +41,22 @@ type QueryFilter struct {
 
 	// WideOffsets means that the kernel can read any byte of a packet. Otherwise a query of more than 316 bytes is denied.
 	WideOffsets bool
+
+	idle *QueryFilter // a former filter whose table stays, and gets no queries; see [KeepQueryHooks]
+}
+
+// KeepQueryHooks returns the filter for a spec that follows the active filter. While names are enforced, DNS responses
+// must wait in a queue, and the kernel drops those when a hook of the namespace is removed. A filter that ends meanwhile
+// therefore keeps its table.
+func KeepQueryHooks(active QueryFilter, spec Spec) QueryFilter {
+	switch {
+	case spec.Queries.Allowed != nil || spec.Mode != policy.Enforce || !AllowsNames(spec):
+		return spec.Queries
+	case active.Allowed == nil: // none, or idle already
+		return active
+	}
+	former := active
+	return QueryFilter{idle: &former}
 }
 
 // RefusesQueries reports whether the rules stop some DNS queries.
@@ -62,10 +78,21 @@ func HostOfTable(name string) (host string, ours bool) {
 // queryTables returns the table that filters DNS queries in the namespace, if one is needed. That is so only for the
 // queries that the node cannot see or cannot answer, so that most are read once. For the node, see [QueryEntries].
 func (spec Spec) queryTables() []*nft.Table {
+	isIdle := spec.Queries.idle != nil
+	if isIdle {
+		spec.Queries = *spec.Queries.idle
+	}
 	if spec.Queries.Allowed == nil || !FiltersQueriesInside(spec) {
 		return nil
 	}
-	return []*nft.Table{spec.insideQueryTable()}
+
+	t := spec.insideQueryTable()
+	for i, c := range t.Chains {
+		if isIdle && c.Hook != nil {
+			t.Chains[i] = &nft.Chain{Name: c.Name, Hook: c.Hook}
+		}
+	}
+	return []*nft.Table{t}
 }
 
 // FiltersQueriesInside reports whether a query filter needs a table in the workload's namespace.

@@ -50,6 +50,8 @@ type facts struct {
 	redirected  bool // NAT rules rewrite incoming packets
 	hookFull    bool // the rules could not move to the boundary
 
+	activeQueries firewall.QueryFilter
+
 	// The node.
 	dropUnreadAnswers bool
 	noQueue           bool
@@ -69,6 +71,7 @@ func (w *workload) gatherFacts(g *nsHandle) (*facts, error) {
 		forwarding:        g.layout.forwarding.Load(),
 		redirected:        g.redirected,
 		hookFull:          g.hookFull,
+		activeQueries:     w.Spec().Queries,
 		dropUnreadAnswers: w.dp.cfg.DropUnreadAnswers,
 		noQueue:           firewall.NoAnswerQueue(),
 		noCut:             firewall.NoCut(),

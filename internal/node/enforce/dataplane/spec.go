@@ -7,6 +7,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/firewall"
 	"github.com/bulkhead-firewall/bulkhead/internal/firewall/nodefilter"
+	"github.com/bulkhead-firewall/bulkhead/internal/firewall/ruleset"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -39,6 +40,7 @@ func (f *facts) spec() firewall.Spec {
 	if f.queries.Allowed != nil && len(f.sides.Egress.Names) == 0 {
 		spec.AnswersClosed = false // responses wait only for their aliases, and an unread one allows nothing
 	}
+	spec.Queries = ruleset.KeepQueryHooks(f.activeQueries, spec)
 	spec.IPv6Later = f.startsWithout6(spec.Interfaces)
 	return spec
 }
