@@ -16,6 +16,8 @@ const maxListedSubjects = maxNamed + 1
 // remedy is the typed form of [Alert.Advice]. Its commands have no arguments yet, because the ID and the subjects of an
 // alert change while events are aggregated.
 type remedy struct {
+	obstacle string // why "bulkhead deny" cannot stop the call; it precedes intro
+
 	intro string // the text before the commands
 	allow bool   // suggest "bulkhead allow"
 	show  bool   // suggest "bulkhead alerts show" instead
@@ -36,6 +38,9 @@ func decisions(id string, subjects []string) (allow, deny command.Command) {
 func (r remedy) format(id string, subjects []string) string {
 	allow, deny := decisions(id, subjects)
 	text := r.intro
+	if r.obstacle != "" {
+		text = r.obstacle + "; " + text
+	}
 	if r.allow {
 		text += allow.String()
 	}
@@ -70,16 +75,17 @@ func (a *Alert) currentRemedy() remedy {
 	}
 	edges := a.Details.Edges
 	currentEdges := len(a.Details.current())
-	outage := a.isOutage()
+	obstacle := a.remedy.obstacle
+	block := !a.isOutage() && obstacle == ""
 	fix := cmp.Or(a.Fix, legacyFix(a.Advice))
 	anyRuled := slices.ContainsFunc(a.Details.current(), func(e Edge) bool { return e.ruled })
 	switch {
 	case currentEdges > maxListedSubjects, anyRuled && aggregatesSeveral(edges):
 		return remedy{intro: "to check them, and allow the expected ones: ", show: true}
 	case currentEdges > 1:
-		return remedy{intro: "if these are expected: ", allow: true, block: !outage}
+		return remedy{obstacle: obstacle, intro: "if these are expected: ", allow: true, block: block}
 	case aggregatesSeveral(edges):
-		return remedy{intro: "if this is expected: ", allow: true, block: !outage}
+		return remedy{obstacle: obstacle, intro: "if this is expected: ", allow: true, block: block}
 	case fix != "":
 		return remedy{intro: "if this is expected: ", allow: true, outro: ", or " + fix}
 	}

@@ -31,6 +31,6 @@ func nodeCall(c *Case) Alert {
 	}
 	a.Reason = fmt.Sprintf("%s called %s, a port that is neither learned nor a declared probe; allowNode let it through",
 		client, a.target(keyOfCase(c)))
-	a.setRemedy(remedy{intro: "policies apply to the node only after the step protect --close-node; if this is expected: ", allow: true})
+	a.setRemedy(remedy{obstacle: "policies apply to the node only after the step protect --close-node", intro: "if this is expected: ", allow: true})
 	return a
 }

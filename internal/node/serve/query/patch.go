@@ -207,6 +207,7 @@ func (q *Service) patchEdge(b *patch.Builder, r *api.PatchRequest, a *alert.Aler
 	case !r.Deny && d.Ingress.Verdict != policy.Allow:
 		b.Obstaclef("%s stays denied: %s", name, d.Ingress.Reason)
 	case before != b.Writer.Result() || b.Writer.Set.At(q.Now()).Evaluate(view, c).Verdict != d.Verdict:
+	case r.Deny && d.Verdict == policy.Allow: // write has named the rule in the way
 	case r.Deny:
 		b.Notef("%s: policy denies it already", name)
 	case e.Verdict == policy.Allow:
