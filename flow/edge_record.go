@@ -40,8 +40,8 @@ func (e *Edge) count(r *Record) {
 		t.Unanswered += n
 	case r.Event == Usage:
 		// These connections count as allowed even if the earlier ones were unanswered, because the port may have been
-		// opened since.
-		if t.Allowed > 0 || t.Unanswered > 0 {
+		// opened since. After denials they count only under a waiver, because a filter on the node may still drop them.
+		if t.Allowed > 0 || t.Unanswered > 0 || t.Denied > 0 && r.Waiver != "" {
 			t.Allowed += n
 		}
 	case r.Event == Denied || r.Verdict == policy.Deny:
