@@ -73,3 +73,18 @@ func (w *world) routeServices() {
 		}
 	}
 }
+
+// forgetEndedBackends removes the translations of the BPF datapaths that lead to no running pod.
+func (w *world) forgetEndedBackends() {
+	var alive []netip.Addr
+	for _, s := range w.running() {
+		for _, p := range s.pods {
+			alive = append(alive, p.addrs...)
+		}
+	}
+	for _, h := range w.hosts {
+		if h.datapath != nil {
+			must(h.datapath.KeepBackends(alive))
+		}
+	}
+}

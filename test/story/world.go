@@ -282,6 +282,7 @@ func (w *world) settle() {
 	// Rules that the kernel refuses stay unconfirmed. The laws decide whether that is right.
 	poll(10*time.Second, func() bool { return confirmed || agree() && confirmed })
 	w.routeServices()
+	w.forgetEndedBackends()
 }
 
 // podsKnownTo returns the pods that a daemon knows completely, and whether their rules are confirmed.

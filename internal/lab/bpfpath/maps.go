@@ -108,3 +108,25 @@ func (n *Node) SetServices(services []Service) error {
 	n.services = current
 	return nil
 }
+
+// KeepBackends drops the translations to all other addresses. A new connection from a client port that was used before
+// would otherwise still go to a pod that has ended.
+func (n *Node) KeepBackends(addrs []netip.Addr) error {
+	var flow [2]endpoint
+	var backend endpoint
+	var stale [][2]endpoint
+	entries := n.maps.requests.Iterate()
+	for entries.Next(&flow, &backend) {
+		if !slices.Contains(addrs, netip.AddrFrom16([16]byte(backend[:portAt])).Unmap()) {
+			stale = append(stale, flow)
+		}
+	}
+
+	err := entries.Err()
+	for _, flow := range stale {
+		if deleteErr := n.maps.requests.Delete(flow); !errors.Is(deleteErr, ebpf.ErrKeyNotExist) {
+			err = errors.Join(err, deleteErr)
+		}
+	}
+	return err
+}
