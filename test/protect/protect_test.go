@@ -257,6 +257,10 @@ func TestCloseProject(t *testing.T) {
 	if again := s.run(0, protect+" --close", "shop/my_blog-silent has no policy of its own"); strings.Contains(again, "step ") {
 		t.Error("the project was closed twice")
 	}
+	s.run(0, "bulkhead allow my_blog/silent my_blog/store 80 --yes")
+	if ruled := s.run(0, protect); strings.Contains(ruled, "no policy of its own") {
+		t.Errorf("got a request for the calls of a service that has its rules:\n%s", ruled)
+	}
 	s.run(0, s.printed(out, "undo:"))
 	s.expect("web silent 80 allow", "web store 80 deny")
 }

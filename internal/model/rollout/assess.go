@@ -202,6 +202,7 @@ func (f *Facts) enforcedNotes(m api.ServiceMode) []terminal.Text {
 	name := f.Words.Name(m.Service)
 	switch {
 	case f.lacksRules(m.Service): // the next step changes its policies
+	case len(f.Own(m.Service)) == 0 && len(m.Isolated) == len(directions) && f.hasOwnRules(m.Service): // those and the closing policy suffice
 	case len(f.Own(m.Service)) == 0 && denied: // mode learn is not suggested, because the other end would still deny the connections
 		return []terminal.Text{terminal.Textf("%s has no policy of its own; allowing one of its denials creates one", name)}
 	case len(f.Own(m.Service)) == 0 && slices.ContainsFunc(f.Trials, isRunningTrial): // which has its own note
@@ -212,6 +213,14 @@ func (f *Facts) enforcedNotes(m api.ServiceMode) []terminal.Text {
 			"to see a policy for both directions: %s", name, m.Isolated[0], command.Generate(name))}
 	}
 	return nil
+}
+
+// hasOwnRules reports whether a policy that was written for a service allows some call for good.
+func (f *Facts) hasOwnRules(service string) bool {
+	lasts := func(r policy.Rule) bool { return r.Action == policy.ActionAllow && r.Expires.IsZero() }
+	return len(f.selecting(service, func(p ActivePolicy) bool {
+		return p.parsed != nil && !p.wide && !p.Shadow() && slices.ContainsFunc(slices.Concat(p.parsed.Spec.Ingress, p.parsed.Spec.Egress), lasts)
+	})) > 0
 }
 
 // byName replaces the address of an outside host by its name, so that a decision does not cover other names of the address.

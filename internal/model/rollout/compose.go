@@ -136,13 +136,13 @@ func (f *Facts) startUnseen(project, name string) (commands []string) {
 // unseenNotes is like unseenBlockers for a service that is enforced already, which gets a note instead.
 func (f *Facts) unseenNotes(m api.ServiceMode) []terminal.Text {
 	if unseen, found := f.unseen[m.Project]; found {
-		check := terminal.Verbatim("docker compose config | bulkhead policy simulate -f -")
+		check := terminal.Verbatim("docker compose config | bulkhead policy simulate -f - -n " + quote.Shell(m.Project))
 		return []terminal.Text{terminal.Textf("%s; check them with: %s", unseen.describe(m.Project), check)}
 	}
 	return nil
 }
 
 func (u unseenServices) describe(project string) string {
-	text := fmt.Sprintf("the project %s has services that were never seen, so their calls would be denied: %s", project, List(u))
+	text := fmt.Sprintf("the project %s has services that were never seen, so their calls would be denied unless they have rules: %s", project, List(u))
 	return quote.Text(text)
 }
