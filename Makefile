@@ -234,7 +234,7 @@ nomad: ## allocations of a real Nomad agent: the one in PATH, or conda-forge's i
 	@command -v nomad >/dev/null || micromamba create -y -q -p $(CURDIR)/.cache/nomad -c conda-forge nomad || \
 	  { echo "nomad: not found, and Debian has no package; put it in PATH, or install micromamba"; exit 1; }
 	@$(MAKE) --no-print-directory -s tools
-	BULKHEAD_REQUIRE_ROOT=1 BULKHEAD_BIN=$(BIN) go test -tags nomad ./test/runtime -run TestNomad -count=1
+	BULKHEAD_REQUIRE_ROOT=1 BULKHEAD_BIN=$(BIN) go test -tags grpcnotrace,nomad ./test/runtime -run TestNomad -count=1
 
 resolvers: ## glibc, musl, Go, c-ares, Netty and Unbound resolve an allowed name whose alias moves, with restricted lookups (root)
 	@scripts/need.sh resolvers
@@ -320,7 +320,7 @@ soak: ## random attacks and crashes, traffic with and without Bulkhead, and the 
 rollback: ## run the previous release on the state and rules that this code leaves; PREVIOUS=COMMIT or OLD_BIN=DIR (root)
 	@scripts/need.sh test
 	@$(BUILD_PREVIOUS)
-	BULKHEAD_REQUIRE_ROOT=1 BULKHEAD_OLD_BIN=$(PREVIOUS_BIN) go test -tags rollback ./daemon -run TestRollbackToRelease -count=1
+	BULKHEAD_REQUIRE_ROOT=1 BULKHEAD_OLD_BIN=$(PREVIOUS_BIN) go test -tags grpcnotrace,rollback ./daemon -run TestRollbackToRelease -count=1
 
 age: ## memory and disk over 100,000 uniquely named jobs, on a simulated clock and kernel; JOBS=N
 	@scripts/need.sh build

@@ -96,12 +96,12 @@ func testRollbackWithLookups(t *testing.T, n *node, config []string) {
 		resolves(endsLater, "cart.example.com", false)
 		d.cni(endsLater.request("DEL"))
 
-		leftover := ruleset.QuerySuffix
-		if program == released {
-			leftover = ruleset.SharedQueryPrefix
-		}
 		wait.For(t, "the removal of the other version's filters", func() error {
-			rules := nodeRules()
+			// Only v0.6.0 has a filter beside each guard instead of a shared one.
+			rules, leftover := nodeRules(), ruleset.QuerySuffix
+			if program == released && strings.Contains(rules, ruleset.QuerySuffix) {
+				leftover = ruleset.SharedQueryPrefix
+			}
 			for _, text := range []string{leftover, endsMeanwhile.host, endsLater.host} {
 				if strings.Contains(rules, text) {
 					return fmt.Errorf("got %s on the node", text)
