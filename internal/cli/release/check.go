@@ -102,7 +102,7 @@ type checker struct {
 	unknowns unknowns
 	// checked has the calls that need no further report. A key without a port stands for any call between its ends.
 	checked map[api.Dependency]bool
-	// prepared has the new services for whose calls the writer adds rules.
+	// prepared has the services that have never run, and for whose calls the writer adds rules.
 	prepared map[identity.Service]bool
 }
 

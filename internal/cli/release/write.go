@@ -33,7 +33,7 @@ func (c *checker) newWriter(dir, namespace string) (*permit.Writer, error) {
 func (c *checker) plan(call declared.Call, reason string) error {
 	if c.writer != nil {
 		for _, w := range []*identity.Workload{call.Client, call.Server} {
-			if c.isNew(w) && !c.world.stateless {
+			if c.isNew(w) && !c.world.stateless && !c.world.remembered[w.Service.String()] {
 				c.prepared[w.Service] = true
 			}
 		}
