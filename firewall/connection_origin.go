@@ -81,7 +81,7 @@ func (ns *Namespace) sockets() (sockdiag.Sockets, error) {
 }
 
 func (ns *Namespace) socketsThrough(d *sockdiag.Conn) (sockdiag.Sockets, error) {
-	sockets, err := d.TCP()
+	sockets, err := d.TCPWithOrigins()
 	ns.orient(sockets)
 	return sockets, err
 }

@@ -150,7 +150,7 @@ func TestKernelShowsOrigin(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer d.Close()
-		sockets, err := d.TCP()
+		sockets, err := d.TCPWithOrigins()
 		if err != nil || len(sockets.Open) != len(states) {
 			t.Fatalf("%d sockets, %v", len(sockets.Open), err)
 		}

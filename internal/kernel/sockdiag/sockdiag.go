@@ -50,7 +50,7 @@ func (d *Conn) Close() error { return unix.Close(d.fd) }
 type Socket struct {
 	Local, Remote netip.AddrPort
 	Family        uint8
-	Origin        Origin   // set by [Conn.TCP]
+	Origin        Origin   // set by [Conn.TCPWithOrigins]
 	Confirmed     bool     // set by a caller that has a second, independent sign of Origin
 	id            [48]byte // struct inet_diag_sockid
 }
@@ -163,9 +163,7 @@ func (t *Sockets) add(b []byte) {
 		t.Listening[binary.BigEndian.Uint16(b[4:])] = true
 		return
 	}
-	s := readSocket(b)
-	s.Origin = readOrigin(b)
-	t.Open = append(t.Open, s)
+	t.Open = append(t.Open, readSocket(b))
 }
 
 // readSocket decodes the start of struct inet_diag_msg. The socket's id begins with the local and remote port (2 bytes
