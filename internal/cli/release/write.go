@@ -51,6 +51,10 @@ func (c *checker) plan(call declared.Call, reason string) error {
 // planOpenEnds gives each prepared service the rules for its declared calls at its own end, although that is still open.
 // If its namespace is closed before its first run, no traffic shows what it needs.
 func (c *checker) planOpenEnds(all []dependency) {
+	if len(c.prepared) == 0 {
+		return
+	}
+
 	written := c.written()
 	for _, d := range all {
 		calls := d.calls(d.ports)

@@ -202,15 +202,16 @@ func (f *Facts) enforcedNotes(m api.ServiceMode) []terminal.Text {
 	name := f.Words.Name(m.Service)
 	switch {
 	case f.lacksRules(m.Service): // the next step changes its policies
-	case len(f.Own(m.Service)) == 0 && len(m.Isolated) == len(directions) && f.hasOwnRules(m.Service): // those and the closing policy suffice
-	case len(f.Own(m.Service)) == 0 && denied: // mode learn is not suggested, because the other end would still deny the connections
+	case len(f.Own(m.Service)) > 0:
+		if len(m.Isolated) == 1 {
+			return []terminal.Text{terminal.Textf("%s is restricted in its %s only; "+
+				"to see a policy for both directions: %s", name, m.Isolated[0], command.Generate(name))}
+		}
+	case len(m.Isolated) == len(directions) && f.hasOwnRules(m.Service): // those and the closing policy suffice
+	case denied: // mode learn is not suggested, because the other end would still deny the connections
 		return []terminal.Text{terminal.Textf("%s has no policy of its own; allowing one of its denials creates one", name)}
-	case len(f.Own(m.Service)) == 0 && slices.ContainsFunc(f.Trials, isRunningTrial): // which has its own note
-	case len(f.Own(m.Service)) == 0:
+	case !slices.ContainsFunc(f.Trials, isRunningTrial): // a trial has its own note
 		return []terminal.Text{terminal.Textf("%s has no policy of its own; to find its calls: %s", name, command.Trial(time.Hour, name))}
-	case len(m.Isolated) == 1:
-		return []terminal.Text{terminal.Textf("%s is restricted in its %s only; "+
-			"to see a policy for both directions: %s", name, m.Isolated[0], command.Generate(name))}
 	}
 	return nil
 }
