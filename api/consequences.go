@@ -15,6 +15,7 @@ type Consequence struct {
 // The kinds of a [Consequence].
 const (
 	ConsequenceBreaks           = "breaks"            // an observed call is denied
+	ConsequenceBreaksLookup     = "breaks-lookup"     // an observed lookup that led to no call gets NXDOMAIN
 	ConsequenceLiftsDenial      = "lifts-denial"      // policy allows a call that a user has denied
 	ConsequenceIncomplete       = "incomplete"        // calls that are missing from the preview may be denied
 	ConsequenceEnforces         = "enforces"          // a service enters mode enforce

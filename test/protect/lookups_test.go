@@ -13,6 +13,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/bulkhead-firewall/bulkhead/internal/cli"
+	"github.com/bulkhead-firewall/bulkhead/internal/cli/changecmd"
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/dnstest"
 	"github.com/bulkhead-firewall/bulkhead/internal/lab"
 	"github.com/bulkhead-firewall/bulkhead/internal/testkit/roottest"
@@ -242,4 +244,44 @@ func TestProtectRestrictsLookups(t *testing.T) {
 	s.run(3, "bulkhead deny shop/db api.vendor.example lookup", "allowed by shop/db egress")
 	s.run(0, s.printed(out, "undo:"))
 	s.resolves("unrelated.example", true)
+}
+
+// No call follows the lookup of an SRV record, so no broken call would warn of its end.
+func TestLookupInUseHoldsChangesBack(t *testing.T) {
+	const record = "_ldap._tcp.corp.example"
+	s := newDNSShop(t, "learn")
+	s.expect("web db 80 allow")
+	s.await("bulkhead graph", "→ shop/db TCP/80")
+	s.run(4, protectShop+" --yes")
+
+	const list = `---
+{apiVersion: bulkhead.dev/v1alpha1, kind: Policy, metadata: {name: lookups, namespace: shop},
+  spec: {podSelector: {}, isolate: false, lookups: {}}}`
+	s.must(os.WriteFile(filepath.Join(s.dir, "list.yaml"), []byte(list), 0o644))
+	s.run(0, "bulkhead policy apply -f list.yaml --wait")
+	s.resolves(record, true)
+	s.await("bulkhead review", record)
+
+	const consequence, remedy = "stop shop/db from looking up " + record, "bulkhead allow shop/db " + record + " lookup"
+	s.run(4, protectShop+" --yes", consequence, remedy)
+	var screen strings.Builder
+	terminal := cli.NewEnv(strings.NewReader("n\n"), &screen, &screen)
+	terminal.Interactive, terminal.Output = true, "table"
+	mode := changecmd.Mode(terminal)
+	mode.SetArgs([]string{"shop/db", "enforce"})
+	mode.SilenceErrors, mode.SilenceUsage = true, true
+	if err := mode.ExecuteContext(t.Context()); err == nil || !strings.Contains(screen.String(), consequence) {
+		t.Fatalf("got %v and %q, want a question about the lookup", err, &screen)
+	}
+	s.resolves(record, true)
+
+	s.run(0, remedy)
+	s.run(0, protectShop+" --yes")
+	s.resolves(record, true)
+	s.resolves("unrelated.example", false)
+
+	// A script gets a warning, and keeps its exit code.
+	s.must(os.WriteFile(filepath.Join(s.dir, "list.yaml"), []byte(strings.Replace(list, "name: lookups", "name: db-lookups", 1)), 0o644))
+	s.run(0, "bulkhead policy apply -f list.yaml --wait", "would get NXDOMAIN")
+	s.resolves(record, false)
 }

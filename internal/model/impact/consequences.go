@@ -70,6 +70,8 @@ func Describe(c api.Consequence, show func(string) string) string {
 	switch c.Kind {
 	case api.ConsequenceBreaks:
 		return "break " + callText(*c.Call, show)
+	case api.ConsequenceBreaksLookup:
+		return "stop " + show(c.Call.Client) + " from looking up " + c.Call.Server
 	case api.ConsequenceLiftsDenial:
 		return "allow " + callText(*c.Call, show) + ", which you have denied"
 	case api.ConsequenceIncomplete:

@@ -95,12 +95,13 @@ func WithReport(p *change.Plan, ev *Evidence, namespace string) (api.Preview, si
 	out.Modes, out.DisplayModes = p.Result.Modes, p.Result.DisplayModes
 	out.ModeServices = servicesWithNewMode(p)
 	out.Incomplete = ev.Gaps
+	lookups := c.brokenLookups()
 	if CanDeny(p) {
-		out.Risks = c.risks()
+		out.Risks = c.risks(lookups)
 		out.Enforced = anyService(p, c.namespace, func(s identity.Service) bool { return p.Modes.Of(s) == policy.Enforce })
 	}
 
-	out.Consequences = slices.Concat(ofCalls(&out), c.liftedDenials(), OfServices(p, c.namespace))
+	out.Consequences = slices.Concat(ofCalls(&out), lookups, c.liftedDenials(), OfServices(p, c.namespace))
 	for _, x := range OfKind(out.Consequences, api.ConsequenceEnforces) {
 		out.NewlyEnforced = append(out.NewlyEnforced, x.Service)
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/directory"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/apirow"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/resolve"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/effect"
@@ -44,9 +45,9 @@ func lookupRows(u *effect.Universe, subject *effect.Party, versions [][2]*policy
 	return out
 }
 
-// lookupRisks describes the observed lookups that a change would begin to stop, such as those of SRV records. It omits the
-// names that the client has called, because the verdict of a call includes its lookup.
-func (c *comparison) lookupRisks() (out []string) {
+// brokenLookups returns the observed lookups that a change would begin to stop, such as those of SRV records. It omits the
+// names that a user has denied, and those that the client has called, because the verdict of a call includes its lookup.
+func (c *comparison) brokenLookups() (out []api.Consequence) {
 	if len(c.LookedUp) == 0 {
 		return nil
 	}
@@ -58,7 +59,6 @@ func (c *comparison) lookupRisks() (out []string) {
 		}
 	}
 
-	words := directory.WordsOf(c.View)
 	after := c.before.With(c.After, c.Modes)
 	for _, w := range slices.Concat(c.View.Workloads, c.View.Past(c.At)) {
 		names := c.LookedUp[w.Service.String()]
@@ -69,12 +69,27 @@ func (c *comparison) lookupRisks() (out []string) {
 		if !next.Enforced() || next.Same(now) {
 			continue
 		}
+
+		var stopped []string
 		for _, name := range names {
 			if key := (CalledName{w.Service, name}); !covered[key] && now.Verdict(name) != policy.Deny && next.Verdict(name) == policy.Deny {
 				covered[key] = true
-				out = append(out, fmt.Sprintf("%s has looked up %s, which would get NXDOMAIN", words.Service(w.Service), quote.Text(name)))
+				stopped = append(stopped, name)
 			}
 		}
+		for _, l := range apirow.DeniedLookups(w.Service, stopped, next.Active, true) {
+			call := &api.Edge{Client: l.Client, Server: l.Name, Protocol: api.ProtocolLookup}
+			out = append(out, api.Consequence{Kind: api.ConsequenceBreaksLookup, Call: call, Cause: l.Reason})
+		}
+	}
+	return out
+}
+
+// lookupRisks describes the result of brokenLookups.
+func (c *comparison) lookupRisks(broken []api.Consequence) (out []string) {
+	words := directory.WordsOf(c.View)
+	for _, x := range broken {
+		out = append(out, fmt.Sprintf("%s has looked up %s, which would get NXDOMAIN", words.Name(x.Call.Client), quote.Text(x.Call.Server)))
 	}
 	return out
 }

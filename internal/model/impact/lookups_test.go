@@ -28,7 +28,7 @@ func TestBlockedNames(t *testing.T) {
 	}
 }
 
-func TestLookupRisks(t *testing.T) {
+func TestBrokenLookups(t *testing.T) {
 	const record = "_ldap._tcp.corp.example"
 	list := func(mode, names string) api.ApplyRequest {
 		text := "{apiVersion: bulkhead.dev/v1alpha1, kind: Policy, metadata: {name: web, namespace: shop}, " +
@@ -53,8 +53,9 @@ func TestLookupRisks(t *testing.T) {
 	} {
 		s := shopState(t, tt.before)
 		ev := &Evidence{View: s.View, Edges: []flow.Edge{call}, LookedUp: map[string][]string{"shop/web": {record, "called.example"}}}
-		if got := Of(planOf(t, s, tt.now), ev, "").Risks; !slices.Equal(got, tt.want) {
-			t.Errorf("%s: got %q, want %q", tt.name, got, tt.want)
+		p := Of(planOf(t, s, tt.now), ev, "")
+		if broken := OfKind(p.Consequences, api.ConsequenceBreaksLookup); !slices.Equal(p.Risks, tt.want) || len(broken) != len(tt.want) {
+			t.Errorf("%s: got %q and %d consequences, want %q with one each", tt.name, p.Risks, len(broken), tt.want)
 		}
 	}
 }

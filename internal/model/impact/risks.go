@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/directory"
@@ -15,9 +16,9 @@ import (
 )
 
 // risks describes what a change would begin to deny, apart from the observed calls.
-func (c *comparison) risks() []string {
+func (c *comparison) risks(lookups []api.Consequence) []string {
 	edges := flow.Resolve(c.Edges, c.View)
-	out := slices.Concat(c.Unread, c.dependencyRisks(), c.portRisks(edges), c.addressRisks(edges), c.upstreamRisks(edges), c.lookupRisks())
+	out := slices.Concat(c.Unread, c.dependencyRisks(), c.portRisks(edges), c.addressRisks(edges), c.upstreamRisks(edges), c.lookupRisks(lookups))
 	if more := len(out) - change.MaxWarnings; more > 0 {
 		out = append(out[:change.MaxWarnings], fmt.Sprintf("and %d more; see: bulkhead review", more))
 	}

@@ -18,6 +18,7 @@ type definition struct {
 // Short names for the table.
 const (
 	breaks           = api.ConsequenceBreaks
+	breaksLookup     = api.ConsequenceBreaksLookup
 	liftsDenial      = api.ConsequenceLiftsDenial
 	incomplete       = api.ConsequenceIncomplete
 	enforces         = api.ConsequenceEnforces
@@ -54,7 +55,7 @@ var actions = map[Action]definition{
 	Discard:   {intends: impact.Kinds{incomplete: anywhere}, shadows: true},
 
 	TryLookups:      {intends: impact.Kinds{incomplete: anywhere}, shadows: true},
-	RestrictLookups: {intends: impact.Kinds{restrictsLookups: selected}},
+	RestrictLookups: {intends: impact.Kinds{restrictsLookups: selected, breaksLookup: anywhere}}, // completeList has asked
 
 	TryNode:   {intends: impact.Kinds{incomplete: anywhere}, shadows: true},
 	CloseNode: {intends: impact.Kinds{closesNode: selected}},

@@ -9,6 +9,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/impact"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -24,6 +25,13 @@ func (r *Run) blockerFor(step *Step, service string, c api.Consequence) Blocker 
 			c.Cause = "only the wider rules allow it"
 		}
 		return Blocker{Risk: RiskBreaks, Reason: "the step would " + would + ": " + c.Cause, Commands: r.breakRemedies(step, *c.Call), Edge: *c.Call}
+	case breaksLookup:
+		b = Blocker{Risk: RiskBreaks, Reason: "the step would " + quote.Text(would)}
+		if slices.Contains([]Action{Revise, Prune, Narrow}, step.Action) { // the rule that it removes allows the name, so "allow" adds nothing
+			b.Reason += "; to keep that, add the name to spec.lookups.names"
+		} else {
+			b.Commands = []string{command.Allow(command.Lookup(f.Words.Name(c.Call.Client), c.Call.Server)).Out(r.Opts.Out).String()}
+		}
 	case incomplete:
 		return Blocker{Risk: RiskIncomplete, Reason: "the preview is incomplete: " + c.Cause}
 	case liftsDenial:

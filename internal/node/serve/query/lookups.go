@@ -45,19 +45,20 @@ func restrictsLookups(s *state.State) bool {
 	return slices.ContainsFunc(s.Policies.Set.Policies(), func(p *policy.Policy) bool { return p.Spec.Lookups != nil })
 }
 
-// lookedUp returns the outside names that each service has looked up on any node, if a state restricts lookups.
-func (q *Service) lookedUp(ctx context.Context, s *state.State) map[string][]string {
-	if !restrictsLookups(s) {
-		return nil
-	}
+// lookedUp returns the outside names that each service has looked up on any node. It omits known aliases, which pass
+// as long as the names that lead to them do.
+func (q *Service) lookedUp(ctx context.Context) map[string][]string {
 	nodes, _, _ := q.gatherLookups(ctx) // the survey names the nodes that do not answer
 
 	names := map[string][]string{}
 	for _, node := range nodes {
 		for service, r := range node.Records {
-			if r != nil {
-				names[service] = ordered.Union(names[service], slices.Collect(maps.Keys(r.Found)), slices.Collect(maps.Keys(r.Requested)))
+			if r == nil {
+				continue
 			}
+			seen := slices.AppendSeq(slices.Collect(maps.Keys(r.Found)), maps.Keys(r.Requested))
+			isAlias := func(name string) bool { return node.Aliases[service][name] != "" }
+			names[service] = ordered.Union(names[service], slices.DeleteFunc(seen, isAlias))
 		}
 	}
 	return names

@@ -44,19 +44,21 @@ func (q *Service) Preview(ctx context.Context, r api.ApplyRequest) (api.Preview,
 func (q *Service) previewPlan(ctx context.Context, p *desired.Plan) api.Preview {
 	var survey *impact.Evidence
 	if impact.CanDeny(&p.Plan) {
-		var running sync.WaitGroup
-		running.Go(func() { survey = q.Survey(ctx) })
-		names := q.lookedUp(ctx, p.Base().With(p.After, p.Modes))
-		running.Wait()
-		survey.LookedUp = names
+		survey = q.survey(ctx, restrictsLookups(p.Base().With(p.After, p.Modes)))
 	}
 	return impact.Of(&p.Plan, q.Evidence(survey), api.NamespaceOf(ctx))
 }
 
 // Survey queries all nodes for the evidence that gossip does not carry. It can take seconds if one does not respond.
-func (q *Service) Survey(ctx context.Context) *impact.Evidence {
+func (q *Service) Survey(ctx context.Context) *impact.Evidence { return q.survey(ctx, true) }
+
+func (q *Service) survey(ctx context.Context, withLookups bool) *impact.Evidence {
 	var table *state.Table
+	var names map[string][]string
 	var running sync.WaitGroup
+	if withLookups {
+		running.Go(func() { names = q.lookedUp(ctx) })
+	}
 	running.Go(func() { table, _ = q.Protection.All(ctx) }) // ev.Gaps reports the nodes that do not answer
 	ev := q.Observer.Evidence(ctx)
 	running.Wait()
@@ -69,6 +71,7 @@ func (q *Service) Survey(ctx context.Context) *impact.Evidence {
 	}
 	return &impact.Evidence{
 		Refused:     refused,
+		LookedUp:    names,
 		Unseen:      ev.Unseen,
 		Gaps:        ev.Gaps,
 		Unread:      ev.Unread,
