@@ -54,10 +54,12 @@ type output struct {
 	Delete    string
 	Obstacles []string
 	Commands  []string
-	Breaks    []edge // of a preview
-	Risks     []string
-	Order     struct{ Gaps []string }
 	Result    *struct{} // nil unless something was stored
+
+	// Of a preview.
+	Breaks       []edge
+	Consequences []consequence
+	Order        struct{ Gaps []string }
 
 	Done      bool
 	Next      string

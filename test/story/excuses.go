@@ -73,9 +73,12 @@ func (p *player) excuse(t *turn) {
 	}
 }
 
-// warnsOfBreak reports whether a preview, which may be nil, lists a call or a query that it needs as broken or at risk.
+// warnsOfBreak reports whether a preview, which may be nil, lists a call or a query that it needs as broken.
 func (p *player) warnsOfBreak(preview *command, x call) bool {
-	if preview != nil && x.port == lookup && mentions(strings.Join(preview.Risks, " "), x.server) {
+	stopsLookup := func(q consequence) bool {
+		return q.Kind == "breaks-lookup" && p.includes(q.Call.Client, "", x.client) && p.includes(q.Call.Server, "", x.server)
+	}
+	if preview != nil && x.port == lookup && slices.ContainsFunc(preview.Consequences, stopsLookup) {
 		return true
 	}
 	return preview != nil && slices.ContainsFunc(preview.Breaks, func(e edge) bool {

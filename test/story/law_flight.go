@@ -91,7 +91,7 @@ func (p *player) closeDrainingPorts() (reopen func()) {
 func (k *checker) hasNoThirdState(t *turn) {
 	for _, s := range t.streams {
 		switch {
-		case k.isNamedGap(t, s.path.call):
+		case k.isNamedGap(t, s.path.call, !s.passes):
 			k.counts[namedGaps]++
 		case s.passes:
 			k.counts[allowedInFlight] += s.exchanges
@@ -115,14 +115,6 @@ func (k *checker) hasNoThirdState(t *turn) {
 	if len(t.streams) > 0 || t.verb == "audit" {
 		k.nothingIsAccused(t)
 	}
-}
-
-// isNamedGap reports whether the preview of a command has warned that Kubernetes has no safe order of writes for an end
-// of a call.
-func (k *checker) isNamedGap(t *turn, x call) bool {
-	return t.command != nil && t.command.preview != nil && slices.ContainsFunc(k.running(), func(s *service) bool {
-		return x.touches(s.id) && mentions(strings.Join(t.command.preview.Order.Gaps, " "), k.spellings(s, "")...)
-	})
 }
 
 // accusations are the kinds of alerts for which no story gives a reason: its containers only use ordinary sockets.

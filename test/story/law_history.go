@@ -184,7 +184,8 @@ func (k *checker) mayHaveHappened(row recordedCall) bool {
 			return allowed != no || m.modes[end] != "enforce"
 		}
 		// The verdict for the address of a name depends on the lookups of each pod.
-		return t.overlaps(during) && (t.diverged || isName(x.server) || agrees(t.before) || agrees(t.after) || k.isNamedGap(t.turn, x))
+		return t.overlaps(during) &&
+			(t.diverged || isName(x.server) || agrees(t.before) || agrees(t.after) || k.isNamedGap(t.turn, x, row.Verdict != "deny"))
 	})
 }
 

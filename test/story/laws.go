@@ -216,7 +216,7 @@ func (k *checker) observedCallsPass(t *turn) {
 		v := t.after.verdicts[x]
 		k.require(t, "passes-"+k.kindOf(x), v.passes != no && (passed || !sent || v.passes == unknown), "%v passed before, and now gets %v", x, v)
 
-		if c := t.command; c != nil && t.before.verdicts[x].passes == yes && v.passes == yes && !k.isNamedGap(t, x) {
+		if c := t.command; c != nil && t.before.verdicts[x].passes == yes && v.passes == yes && !k.isNamedGap(t, x, false) {
 			k.require(t, "no-gap", c.interrupted[x] == "", "%v passes before and after the command, but not after its %s", x, c.interrupted[x])
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"time"
 )
 
 // A streamKind is a kind of traffic that keeps flowing.
@@ -129,16 +130,30 @@ func awaitResults(streams []*stream) {
 	}
 }
 
-// awaitEnds waits until connections deliver no more data. One that continues has no fault afterwards.
+// blockedAfter is how long a connection must deliver nothing to count as blocked. It includes the first retransmission.
+const blockedAfter = 300 * time.Millisecond
+
+// awaitEnds waits until connections are closed or silent. One that continues has no fault afterwards.
 func awaitEnds(streams []*stream) {
-	poll(longWait, func() bool {
-		streams = filter(streams, func(s *stream) bool {
+	sent := map[*stream]time.Time{} // the exchanges without a result
+	continues := func(s *stream) bool {
+		if sent[s].IsZero() {
 			s.carrier.send()
-			if s.fault = s.carrier.receive(); s.fault == errRetransmitted {
-				s.fault = nil
-			}
-			return s.fault == nil
-		})
+			sent[s] = time.Now()
+		}
+		isOverdue := time.Since(sent[s]) > blockedAfter
+
+		s.fault = nil
+		switch err := s.carrier.receive(); {
+		case err == nil || err == errRetransmitted:
+			delete(sent, s)
+		case err != errPending || isOverdue:
+			s.fault = err
+		}
+		return s.fault == nil
+	}
+	poll(longWait, func() bool {
+		streams = filter(streams, continues)
 		return len(streams) == 0
 	})
 }
