@@ -17,8 +17,10 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/bulkhead-firewall/bulkhead/internal/node"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/dataplane/lookups"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/nodetest"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/nodetest/fixture"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/store"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/serve/webhook"
 	"github.com/bulkhead-firewall/bulkhead/internal/testkit/wait"
 	"github.com/bulkhead-firewall/bulkhead/kube/live/livetest"
@@ -133,6 +135,20 @@ func TestWarnings(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) { c.expect(t, row.resource, row.before, row.after, row.want...) })
 	}
+}
+
+func TestStoppedLookup(t *testing.T) {
+	const record = "_ldap._tcp.corp.example"
+	c := start(t)
+	c.server.Apply(t, namespace("shop", "labels: {bulkhead.dev/mode: enforce}"))
+	seen := map[string]*lookups.Record{"shop/db": {Active: time.Now(), Found: map[string]time.Time{record: time.Now()}}}
+	if err := errors.Join(store.PutLookups(c.node.Store, seen), c.node.Dataplane.Restore()); err != nil {
+		t.Fatal(err)
+	}
+
+	const list = "apiVersion: bulkhead.dev/v1alpha1\nkind: Policy\nmetadata: {name: lookups, namespace: shop}\n" +
+		"spec: {podSelector: {}, isolate: false, lookups: {}}"
+	c.expect(t, "policies", "", list, "shop/db has looked up "+record)
 }
 
 func TestIncompletePreview(t *testing.T) {
