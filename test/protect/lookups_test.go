@@ -260,10 +260,15 @@ func TestLookupInUseHoldsChangesBack(t *testing.T) {
 	s.must(os.WriteFile(filepath.Join(s.dir, "list.yaml"), []byte(list), 0o644))
 	s.run(0, "bulkhead policy apply -f list.yaml --wait")
 	s.resolves(record, true)
+	s.resolves("unrelated.example", true)
 	s.await("bulkhead review", record)
+	s.await("bulkhead review", "unrelated.example")
 
 	const consequence, remedy = "stop shop/db from looking up " + record, "bulkhead allow shop/db " + record + " lookup"
-	s.run(4, protectShop+" --yes", consequence, remedy)
+	const refusal = "bulkhead deny shop/db unrelated.example lookup"
+	s.run(4, protectShop+" --yes", consequence, remedy, refusal)
+	s.run(0, refusal) // while db has no list of its own
+
 	var screen strings.Builder
 	terminal := cli.NewEnv(strings.NewReader("n\n"), &screen, &screen)
 	terminal.Interactive, terminal.Output = true, "table"
@@ -284,4 +289,20 @@ func TestLookupInUseHoldsChangesBack(t *testing.T) {
 	s.must(os.WriteFile(filepath.Join(s.dir, "list.yaml"), []byte(strings.Replace(list, "name: lookups", "name: db-lookups", 1)), 0o644))
 	s.run(0, "bulkhead policy apply -f list.yaml --wait", "would get NXDOMAIN")
 	s.resolves(record, false)
+}
+
+func TestPruningKeepsLookupInUse(t *testing.T) {
+	s := newDNSShop(t, "enforce")
+	s.restrict()
+	s.resolves("api.vendor.example", true)
+
+	const prune, remedy = protectShop + " --prune --idle 1s --yes", "bulkhead allow shop/db api.vendor.example lookup --future"
+	s.await(prune+" --dry-run; true", remedy)
+	s.run(4, prune, remedy)
+	s.run(0, prune+" --accept breaks --dry-run; true", "stops: shop/db → api.vendor.example lookup")
+	s.run(0, remedy)
+	s.run(0, remedy, "no policy needs a change")
+	s.run(0, prune)
+	s.run(1, "bulkhead policy get shop/db -o yaml | grep dnsName")
+	s.resolves("api.vendor.example", true)
 }

@@ -52,7 +52,7 @@ policy, or in a separate policy if its own also selects other services or belong
   bulkhead allow world mail/postfix 465 --out policies`,
 	})
 	cmd.Flags().DurationVar(&d.duration, "for", 0, "allow it only for this long")
-	cmd.Flags().BoolVar(&d.intent.Future, "future", false, "accept the name of a service that is not deployed yet")
+	cmd.Flags().BoolVar(&d.intent.Future, "future", false, "write the rule even if it is not needed yet, or its service is not deployed")
 	return cmd
 }
 

@@ -30,6 +30,9 @@ func (r *run) printStep(step *rollout.Step) {
 	for _, c := range impact.OfKind(step.Consequences, api.ConsequenceLiftsDenial) {
 		out.Warning(indent+"lifts: ", "your denial of %s", rollout.EdgeText(r.env.ShowEdge(*c.Call)))
 	}
+	for _, c := range impact.OfKind(step.Consequences, api.ConsequenceBreaksLookup) {
+		out.Warning(indent+"stops: ", "%s", rollout.EdgeText(r.env.ShowEdge(*c.Call)))
+	}
 	for _, risk := range step.Risks {
 		out.Warning(indent+"risk: ", "%s", r.RiskText(risk))
 	}

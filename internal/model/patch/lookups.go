@@ -34,6 +34,8 @@ func (b *Builder) decideLookup(client *identity.Workload, name string) {
 	decide := b.Writer.AllowLookup
 	if b.request.Deny {
 		decide = b.Writer.DenyLookup
+	} else if b.request.Future {
+		decide = b.Writer.ListLookup
 	}
 	if b.request.Until.IsZero() {
 		if err := decide(client, name); err != nil {

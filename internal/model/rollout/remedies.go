@@ -26,12 +26,7 @@ func (r *Run) blockerFor(step *Step, service string, c api.Consequence) Blocker 
 		}
 		return Blocker{Risk: RiskBreaks, Reason: "the step would " + would + ": " + c.Cause, Commands: r.breakRemedies(step, *c.Call), Edge: *c.Call}
 	case breaksLookup:
-		b = Blocker{Risk: RiskBreaks, Reason: "the step would " + quote.Text(would)}
-		if slices.Contains([]Action{Revise, Prune, Narrow}, step.Action) { // the rule that it removes allows the name, so "allow" adds nothing
-			b.Reason += "; to keep that, add the name to spec.lookups.names"
-		} else {
-			b.Commands = []string{command.Allow(command.Lookup(f.Words.Name(c.Call.Client), c.Call.Server)).Out(r.Opts.Out).String()}
-		}
+		return Blocker{Risk: RiskBreaks, Reason: "the step would " + quote.Text(would), Commands: r.lookupRemedies(step, *c.Call)}
 	case incomplete:
 		return Blocker{Risk: RiskIncomplete, Reason: "the preview is incomplete: " + c.Cause}
 	case liftsDenial:
@@ -74,6 +69,16 @@ func (r *Run) breakRemedies(step *Step, e api.Edge) []string {
 		return []string{allow}
 	}
 	return []string{allow, deny}
+}
+
+// lookupRemedies returns the commands that decide on a lookup that a step would stop.
+func (r *Run) lookupRemedies(step *Step, e api.Edge) []string {
+	lookup := command.Lookup(r.Facts.Words.Name(e.Client), e.Server)
+	allow := command.Allow(lookup).Out(r.Opts.Out)
+	if step.Action == Enforce || step.Action == Close { // only the mode lets it pass
+		return []string{allow.String(), command.Deny(lookup).Out(r.Opts.Out).String()}
+	}
+	return []string{allow.Flag("--future").String()} // a rule that the step removes allows it now
 }
 
 // repeating returns the command that plans a step again.

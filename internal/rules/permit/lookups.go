@@ -66,23 +66,46 @@ func (w *Writer) AllowLookup(client *identity.Workload, pattern string) error {
 	return w.atomically(func() error { return w.allowLookup(client, normalName(pattern)) })
 }
 
-func (w *Writer) allowLookup(client *identity.Workload, pattern string) error {
-	before := w.lookupsOf(client)
-	if mayLookUp(before, pattern) {
+// ListLookup is like AllowLookup, but also lists a name that a dnsName rule allows, so that it outlasts that rule.
+func (w *Writer) ListLookup(client *identity.Workload, pattern string) error {
+	pattern = normalName(pattern)
+	listsIt := func(p *policy.Policy) bool {
+		return slices.ContainsFunc(p.Spec.Lookups.Names, func(entry string) bool { return effect.Includes(normalName(entry), pattern) })
+	}
+	lacksEntry := func(rules policy.LookupRules) bool {
+		return rules.Restricted() && !rules.IsInternal(pattern) && !slices.ContainsFunc(rules.Policies, listsIt)
+	}
+	if !slices.ContainsFunc(w.lookupsOf(client), lacksEntry) {
 		return nil
 	}
+	return w.atomically(func() error { return w.addToList(client, pattern) })
+}
 
-	// A new list must not restrict workloads that may look up every name now.
+func (w *Writer) allowLookup(client *identity.Workload, pattern string) error {
+	if mayLookUp(w.lookupsOf(client), pattern) {
+		return nil
+	}
+	return w.addToList(client, pattern)
+}
+
+// newList returns an empty list for the service of a workload. It returns nil if that would restrict a workload that may
+// look up every name now.
+func (w *Writer) newList(client *identity.Workload, all []policy.LookupRules) *policy.Policy {
+	if slices.ContainsFunc(all, func(l policy.LookupRules) bool { return len(l.Policies) == 0 }) {
+		return nil
+	}
+	p := LookupPolicy(client.Service, w.selectorOf(client), nil)
+	p.Name = policytext.FreeName(p.Key(), func(key policy.Key) bool { return w.find(key) != nil || w.shadowOf(key) != nil })
+	return &p
+}
+
+func (w *Writer) addToList(client *identity.Workload, pattern string) error {
+	before := w.lookupsOf(client)
 	var p *policy.Policy
 	if own := w.ownLists(client, before, IsLookupPolicy); len(own) > 0 {
 		p = own[0]
-	} else {
-		if slices.ContainsFunc(before, func(l policy.LookupRules) bool { return len(l.Policies) == 0 }) {
-			return fmt.Errorf("only some workloads of %s are restricted; add the name to spec.lookups.names of their policy", w.nameOf(client))
-		}
-		fresh := LookupPolicy(client.Service, w.selectorOf(client), nil)
-		fresh.Name = policytext.FreeName(fresh.Key(), func(key policy.Key) bool { return w.find(key) != nil || w.shadowOf(key) != nil })
-		p = &fresh
+	} else if p = w.newList(client, before); p == nil {
+		return fmt.Errorf("only some workloads of %s are restricted; add the name to spec.lookups.names of their policy", w.nameOf(client))
 	}
 
 	next := withRefusals(*p, func(refused []string) []string { return withoutIncluded(refused, pattern) })
@@ -102,8 +125,7 @@ func (w *Writer) allowLookup(client *identity.Workload, pattern string) error {
 func (w *Writer) DenyLookup(client *identity.Workload, pattern string) error {
 	pattern = normalName(pattern)
 	return w.atomically(func() (err error) {
-		isAny := func(*policy.Policy) bool { return true }
-		for _, p := range w.ownLists(client, w.lookupsOf(client), isAny) {
+		for _, p := range w.listsForRefusal(client, pattern) {
 			next := *p
 			isEntry := func(name string) bool { return name == pattern }
 			names := slices.DeleteFunc(slices.Clone(p.Spec.Lookups.Names), isEntry)
@@ -123,6 +145,9 @@ func (w *Writer) DenyLookup(client *identity.Workload, pattern string) error {
 					command.Protect(w.nameOf(client)).Flag("--lookups"))
 			}
 			if err := deniesLookup(rules, pattern); err != nil {
+				if rules.Names[pattern] != "" {
+					return fmt.Errorf("%w; remove the name there", err)
+				}
 				return err
 			}
 		}
@@ -144,6 +169,18 @@ func (w *Writer) DenyLookup(client *identity.Workload, pattern string) error {
 		}
 		return nil
 	})
+}
+
+// listsForRefusal returns the lists that record a denial. A service that only shares its lists gets one of its own.
+func (w *Writer) listsForRefusal(client *identity.Workload, pattern string) []*policy.Policy {
+	all := w.lookupsOf(client)
+	own := w.ownLists(client, all, func(*policy.Policy) bool { return true })
+	if len(own) == 0 && pattern != policy.EveryName && !RefusesLookup(all[0], pattern) {
+		if p := w.newList(client, all); p != nil {
+			own = append(own, p)
+		}
+	}
+	return own
 }
 
 // deniesLookup returns an error unless rules deny all outside names that match a pattern.
