@@ -50,6 +50,9 @@ var policyKinds = []policyKind{
 		names := []string{d.pick(outsideNames...), d.pick("*.pay.example", "*.mirror.example")}
 		return d.policy(object{"podSelector": d.selector("app", d.app()), "isolate": false, "lookups": object{"names": names}})
 	}},
+	{"shared-lookups", func(d draft) object {
+		return d.policy(object{"podSelector": d.selector(), "isolate": false, "lookups": object{"names": []string{"*.pay.example"}}})
+	}},
 	{"deny", func(d draft) object {
 		rule := object{"action": "Deny", "from": d.pods(d.selector("app", d.app()))}
 		return d.policy(object{"podSelector": d.selector("app", d.app()), "isolate": false, "priority": 500, "ingress": []object{rule}})
