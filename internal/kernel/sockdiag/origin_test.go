@@ -7,10 +7,12 @@ import (
 	"testing"
 
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/netns"
+	"github.com/bulkhead-firewall/bulkhead/internal/testkit/roottest"
 )
 
 // The kernel reads the counters of a socket in two steps, between which a busy connection moves on.
 func TestOriginOfBusyConnection(t *testing.T) {
+	roottest.Need(t)
 	for name, size := range map[string]int{"single bytes": 1, "messages": 1000, "bulk": 1 << 20} {
 		t.Run(name, func(t *testing.T) {
 			d, err := OpenPath(netns.OwnPath)

@@ -11,10 +11,12 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/netns"
+	"github.com/bulkhead-firewall/bulkhead/internal/testkit/roottest"
 )
 
 // TestConnection opens a connection, and checks its listing, its owner, its byte count and its destruction.
 func TestConnection(t *testing.T) {
+	roottest.Need(t)
 	ns, err := netns.Open(netns.OwnPath)
 	if err != nil {
 		t.Fatal(err)
