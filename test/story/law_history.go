@@ -68,13 +68,13 @@ type pastTurn struct {
 	ends     map[string]string // the end of a call for each address
 	names    map[string]string // the stored name of each service
 	nodes    map[string]string // its host
-	diverged bool              // the hosts had no common verdicts
+	diverged bool              // no matrix has all of its verdicts: the hosts differed, or objects were written in any order
 }
 
 // chronicle adds a turn to the past.
 func (p *player) chronicle(t *turn) {
 	past := &pastTurn{
-		turn: t, period: period{t.began, time.Now()}, diverged: p.partitioned || t.verb == "heal",
+		turn: t, period: period{t.began, time.Now()}, diverged: p.partitioned || t.verb == "heal" || p.lastUnordered.After(t.began),
 		ends: map[string]string{}, names: map[string]string{}, nodes: map[string]string{},
 	}
 	for _, s := range p.running() {

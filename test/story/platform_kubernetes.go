@@ -135,7 +135,12 @@ func (c *cluster) applyAsOther(o object) {
 func (c *cluster) commit() {
 	// The order of these writes is that of the user's tool, so only a single one has to be whole.
 	writes := 0
-	defer func() { c.w.flight.end(func(*stream) bool { return writes > 1 }) }()
+	defer func() {
+		if writes > 1 {
+			c.w.flight.end(func(*stream) bool { return true })
+			c.w.lastUnordered = time.Now()
+		}
+	}()
 
 	current := map[string]object{}
 	for _, file := range c.w.files() {

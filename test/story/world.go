@@ -55,6 +55,8 @@ type world struct {
 
 	digests       map[string]*policyDigest // by text
 	outsideFolder map[string]bool          // the projects with a policy that the folder lacks
+
+	lastUnordered time.Time // when the user's tool last wrote several objects, in its own order
 }
 
 // A service is one part of the application.
