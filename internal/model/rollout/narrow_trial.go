@@ -206,6 +206,10 @@ func (r *Run) finishNarrowing(ctx context.Context, plan *Plan, step *Step, edits
 	}
 
 	step.Risks = append(step.Risks, r.risks(p, Promote)...)
+	if r.Opts.Kubernetes && r.Opts.Out != "" && len(step.Change.Docs) > 1 && len(step.Adds) > 0 {
+		step.Risks = append(step.Risks, "kubectl and GitOps controllers write one policy at a time, so a call whose rule moves to another policy "+
+			"can be cut off in between; apply the files that gain rules first")
+	}
 	for _, end := range p.Opened {
 		step.Risks = append(step.Risks, "no policy would isolate the "+end)
 	}
