@@ -51,7 +51,13 @@ func (k *checker) liftListsBreaks(on, off *turn, preview *command) {
 	}
 
 	for _, x := range broken {
-		k.require(off, "lift-lists-"+k.kindOf(x), slices.ContainsFunc(preview.Breaks, k.isEdgeOf(x)), "the lift blocks %v; its preview lists %v", x, preview.Breaks)
+		isListed := slices.ContainsFunc(preview.Breaks, func(e edge) bool {
+			if slices.Contains(e.Names, x.server) { // the row is printed with its name, which may have moved since
+				e.Server = x.server
+			}
+			return k.isEdgeOf(x)(e)
+		})
+		k.require(off, "lift-lists-"+k.kindOf(x), isListed, "the lift blocks %v; its preview lists %v", x, preview.Breaks)
 	}
 }
 
