@@ -27,6 +27,7 @@ type recordedCall struct {
 	Node, Direction, Verdict string
 	Client, ClientIP         string
 	Server, ServerIP         string
+	Rule                     string
 	Port                     int
 	Estimated                bool
 }
@@ -164,6 +165,15 @@ const countingPeriod = time.Minute
 
 // mayHaveHappened reports whether a matrix at the time of a row has its verdict, or does not know its call.
 func (k *checker) mayHaveHappened(row recordedCall) bool {
+	if row.Rule == "(the pod has ended)" { // no matrix has such a pod
+		hadEnded := func(addr string) bool {
+			return !k.firstStop[addr].IsZero() && row.overlaps(period{k.firstStop[addr], time.Now()})
+		}
+		if hadEnded(row.ClientIP) || hadEnded(row.ServerIP) {
+			return true
+		}
+	}
+
 	// A row can have the time at which the daemon read the kernel's log or its counters.
 	during := period{row.Time.Add(-longWait), row.Last}
 	if row.Estimated {

@@ -56,7 +56,8 @@ type world struct {
 	digests       map[string]*policyDigest // by text
 	outsideFolder map[string]bool          // the projects with a policy that the folder lacks
 
-	lastUnordered time.Time // when the user's tool last wrote several objects, in its own order
+	firstStop     map[string]time.Time // when a pod with an address first stopped
+	lastUnordered time.Time            // when the user's tool last wrote several objects, in its own order
 }
 
 // A service is one part of the application.
@@ -244,7 +245,19 @@ func (w *world) stopPods(s *service, keep int) {
 		p := s.pods[0]
 		s.pods = s.pods[1:]
 		w.flight.end(func(s *stream) bool { return slices.Contains(s.pods, p) })
+		w.noteStop(p)
 		w.engine.stop(p)
+	}
+}
+
+func (w *world) noteStop(p *pod) {
+	if w.firstStop == nil {
+		w.firstStop = map[string]time.Time{}
+	}
+	for _, addr := range p.addrs {
+		if w.firstStop[addr.String()].IsZero() {
+			w.firstStop[addr.String()] = time.Now()
+		}
 	}
 }
 

@@ -21,15 +21,21 @@ func (ob *Observer) HandleEnded(id string, r flow.Record) {
 	c.Client, c.Server = reportingEnd(c.Workload, &r, client, server)
 	conn := policy.Connection{Client: c.Client, Server: c.Server, Protocol: r.Protocol, Port: r.Port}
 	c.Decision = state.At(view).Decide(conn)
-	c.Client, _ = ob.formerOwner(c.Client, &r)
-	c.Server, _ = ob.formerOwner(c.Server, &r)
-	row := flowRow(&c)
+
+	var clientEnded, serverEnded bool
+	c.Client, clientEnded = ob.formerOwner(c.Client, &r)
+	c.Server, serverEnded = ob.formerOwner(c.Server, &r)
+	row, reason := flowRow(&c), c.Decision.Side(r.Direction).Reason
 	row.Event = "ended"
+	if clientEnded || serverEnded { // its address has lost the permission, but no policy denies its service
+		row.Rule, reason = endedNote, endedNote
+	}
+
 	ob.flows.Add(ob.hooks.History.Add(&record.Call{
 		Row: row, Record: r, Workload: c.Workload, Connection: conn, State: state.At(view), Decision: c.Decision.Side(r.Direction),
 	}))
 	ob.log.Info("connections ended", "workload", row.Workload, "client", row.ClientIP, "server", row.ServerIP, "proto", row.Protocol,
-		"port", r.Port, "count", r.Count, "reason", c.Decision.Side(r.Direction).Reason)
+		"port", r.Port, "count", r.Count, "reason", reason)
 }
 
 // likelyBackends narrows the backends of a call to a Service to those that are ready and that it can have passed to, so
