@@ -57,7 +57,7 @@ func (s *subject) wrongCalls(denying policy.Mode) (out []string) {
 	first, last, current := s.first(), s.last(), s.current()
 	for _, d := range directions {
 		wrong := map[string][]string{} // by outcome
-		for _, peer := range s.peersAt(d) {
+		for _, peer := range s.currentPeers(d) {
 			var cut, opened portset.Set
 			was, will := first.allowed(d, peer, denying), last.allowed(d, peer, denying)
 			for family, is := range current.allowed(d, peer, denying) {

@@ -92,7 +92,7 @@ func (p *planner) addSubjects() {
 		for _, party := range p.universe.Selected(by) {
 			s := subjects[party]
 			if s == nil {
-				s = &subject{Party: party, planner: p, ends: map[string]*end{}}
+				s = &subject{Party: party, planner: p, ends: map[string]*end{}, peers: map[peersKey][]*effect.Party{}}
 				subjects[party] = s
 				p.subjects = append(p.subjects, s)
 			}

@@ -283,6 +283,28 @@ func TestRegroupingAlwaysHasASafeOrder(t *testing.T) {
 	}
 }
 
+// An intermediate version of a policy whose selector changes can give its pods rules that they never have otherwise.
+func TestExchangedNamesHaveNoThirdState(t *testing.T) {
+	r := rand.New(rand.NewPCG(testseed.Get(t), 0))
+	named := func(specs []string) (documents []string) {
+		for i, spec := range specs {
+			documents = append(documents, native(fmt.Sprint("p", i), spec))
+		}
+		return documents
+	}
+	specs := []string{pods(""), admits("app: a", "app: b"), admits("app: b", "app: c"), admits("app: b", "app: a") + ", isolate: false", pods("app: none")}
+
+	for range 20 {
+		before := named(specs)
+		r.Shuffle(len(specs), func(i, j int) { specs[i], specs[j] = specs[j], specs[i] })
+		p, view := newPlan(t, before, named(specs), enforced)
+		order := sequence.Of(p, view)
+		if err := checkOrder(t, r, p, order); err != nil {
+			t.Fatalf("%s: %v\nbefore:\n%s\nafter:\n%s", brief(order), err, strings.Join(before, "\n"), strings.Join(named(specs), "\n"))
+		}
+	}
+}
+
 // BenchmarkOf changes the policies of 500 services, and one that selects them all.
 func BenchmarkOf(b *testing.B) {
 	var versions [2][]string

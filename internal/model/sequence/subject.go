@@ -21,11 +21,17 @@ type subject struct {
 	objects  []*object
 	carriers []*policy.Policy // the policies that give it a mode before the change
 	ends     map[string]*end  // by the state of the objects
-	peers    map[policy.Direction][]*effect.Party
+	peers    map[peersKey][]*effect.Party
+}
+
+type peersKey struct {
+	direction policy.Direction
+	state     string // see [subject.currentPeers]
 }
 
 // end is what a subject may do under one combination of versions.
 type end struct {
+	set     *policy.Set
 	mode    policy.Mode
 	access  map[policy.Direction]*effect.Access
 	lookups policy.LookupRules
@@ -69,16 +75,39 @@ func (s *subject) modeIn(m *state.Modes) policy.Mode {
 // isReal reports whether the subject is a known service. Without a view of the cluster, any stand-in may be one.
 func (s *subject) isReal() bool { return s.IsService() || len(s.planner.universe.View.Workloads) == 0 }
 
-// peersAt returns the parties that any combination of versions can tell apart.
+// peersAt returns the parties that any combination of old and new versions can tell apart.
 func (s *subject) peersAt(d policy.Direction) []*effect.Party {
-	if s.peers == nil {
-		s.peers = map[policy.Direction][]*effect.Party{}
-		for _, d := range directions {
-			peers := s.planner.universe.Peers(s.Party, d, s.planner.plan.Before.Set, s.planner.plan.After.Set)
-			s.peers[d] = append(peers, effect.Overlaps(peers)...)
+	key := peersKey{direction: d}
+	if s.peers[key] == nil {
+		s.peers[key] = s.peersWith(d)
+	}
+	return s.peers[key]
+}
+
+// currentPeers is like peersAt, and also covers the current intermediate versions. If the selector of a policy changes,
+// they can give the subject the rules of a version that selects only other pods.
+func (s *subject) currentPeers(d policy.Direction) []*effect.Party {
+	foreign := make([]byte, len(s.objects)) // the state of such objects
+	for i, o := range s.objects {
+		omits := func(v version) bool { return v.policy != nil && !slices.Contains(v.selects, s) }
+		if o.at > after && slices.ContainsFunc(o.versions[:after+1], omits) && len(o.versions[o.at].policy.Rules(d)) > 0 {
+			foreign[i] = byte(o.at)
 		}
 	}
-	return s.peers[d]
+	key := peersKey{d, string(foreign)}
+	if key.state == s.allAt(before) {
+		return s.peersAt(d)
+	}
+	if s.peers[key] == nil {
+		s.peers[key] = s.peersWith(d, s.current().set)
+	}
+	return s.peers[key]
+}
+
+func (s *subject) peersWith(d policy.Direction, more ...*policy.Set) []*effect.Party {
+	plan := s.planner.plan
+	peers := s.planner.universe.Peers(s.Party, d, append([]*policy.Set{plan.Before.Set, plan.After.Set}, more...)...)
+	return append(peers, effect.Overlaps(peers)...)
 }
 
 // allAt returns the state in which all objects have one version.
@@ -101,6 +130,7 @@ func (s *subject) endAt(key string) *end {
 	}
 
 	e := &end{
+		set:     set,
 		mode:    s.modeIn(modes),
 		access:  map[policy.Direction]*effect.Access{},
 		lookups: set.LookupsIn(u.View, s.Workload),
