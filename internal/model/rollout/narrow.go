@@ -131,16 +131,20 @@ func (r *Run) narrowing(ctx context.Context, group []*wideness) (intent api.Rewo
 		if err != nil {
 			return intent, err
 		}
+		v, err := r.revisionOf(ctx, service)
+		if err != nil {
+			return intent, err
+		}
 		if len(docs) > 0 {
-			r.replace(&intent, service, docs, lost[service], overruled)
+			r.replace(&intent, service, docs, lost[service], overruled, v)
 		}
 	}
 	return intent, nil
 }
 
-// replace adds to an intent the generated rules of a service that replace lost permissions, with their answers. The
-// rule of an overruled answer replaces only those whose peers can overlap its own.
-func (r *Run) replace(intent *api.Rework, service string, generated []Document, lost []reasons.Permission, overruled []api.Addition) {
+// replace adds to an intent the generated rules of a service that replace lost permissions, and the new answers in v
+// with their rules. The rule of an overruled answer replaces only those whose peers can overlap its own.
+func (r *Run) replace(intent *api.Rework, service string, generated []Document, lost []reasons.Permission, overruled []api.Addition, v *revision) {
 	fresh := ParseOne(generated[0].Text)
 	add := api.Addition{Service: service, YAML: generated[0].Text}
 	for _, x := range reasons.Allowed(fresh) {
@@ -148,7 +152,8 @@ func (r *Run) replace(intent *api.Rework, service string, generated []Document, 
 		if slices.ContainsFunc(overruled, func(a api.Addition) bool { return slices.Contains(a.Permissions, x.Key()) }) {
 			replaced = withPeersLike(x, lost)
 		}
-		if replaces(x, replaced) {
+		isAnswered := v != nil && slices.ContainsFunc(v.answered, func(q api.Question) bool { return v.implements(q, x) })
+		if isAnswered || replaces(x, replaced) {
 			add.Permissions = append(add.Permissions, x.Key())
 		}
 	}
