@@ -22,12 +22,15 @@ func (ob *Observer) HandleEnded(id string, r flow.Record) {
 	conn := policy.Connection{Client: c.Client, Server: c.Server, Protocol: r.Protocol, Port: r.Port}
 	c.Decision = state.At(view).Decide(conn)
 
-	var clientEnded, serverEnded bool
-	c.Client, clientEnded = ob.formerOwner(c.Client, &r)
-	c.Server, serverEnded = ob.formerOwner(c.Server, &r)
+	peer := &c.Server
+	if r.Direction == policy.Ingress {
+		peer = &c.Client
+	}
+	var peerEnded bool
+	*peer, peerEnded = ob.ownerOfClosed(*peer, &r, c.Decision.Side(r.Direction).Verdict == policy.Allow)
 	row, reason := flowRow(&c), c.Decision.Side(r.Direction).Reason
 	row.Event = "ended"
-	if clientEnded || serverEnded { // its address has lost the permission, but no policy denies its service
+	if peerEnded { // its address has lost the permission, but no policy denies its service
 		row.Rule, reason = endedNote, endedNote
 	}
 

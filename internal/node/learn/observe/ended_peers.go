@@ -103,6 +103,18 @@ func (ob *Observer) formerOwner(p identity.Peer, r *flow.Record) (owner identity
 	return identity.Peer{Kind: identity.Pod, Addr: p.Addr, Workload: w}, true
 }
 
+// ownerOfClosed is formerOwner for a connection that Bulkhead has closed. A successor may have the address by then. If
+// policy allows the successor, the connection was closed by the rules from between the two.
+func (ob *Observer) ownerOfClosed(p identity.Peer, r *flow.Record, isAllowed bool) (owner identity.Peer, ended bool) {
+	if isAllowed && p.Workload != nil {
+		earlier := ob.index.NameWithin(p.Addr, r.Time.Add(-lingering), r.Time)
+		if earlier.Workload != nil && earlier.Workload.ID != p.Workload.ID {
+			return earlier, true
+		}
+	}
+	return ob.formerOwner(p, r)
+}
+
 // wasReplaced reports whether another workload took a peer's address in the interval that a record covers.
 func (ob *Observer) wasReplaced(p identity.Peer, r *flow.Record) bool {
 	is := func(o identity.Peer) bool { return o.Workload != nil && o.Workload.ID == p.Workload.ID }
