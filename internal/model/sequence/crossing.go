@@ -79,7 +79,7 @@ func (p *planner) crossings() (out []crossing) {
 }
 
 // gaps implements a condition. The node of either end may receive the write first.
-func (c crossing) gaps(o *object, from int) []string {
+func (c crossing) gaps(o *object, from int) []gap {
 	var sent, admitted portset.Set
 	for _, version := range []int{from, o.at} {
 		o.at = version
@@ -87,7 +87,7 @@ func (c crossing) gaps(o *object, from int) []string {
 		admitted = admitted.Or(c.server.current().passing(policy.Ingress, c.client.Party))
 	}
 	if open := c.ports.And(sent).And(admitted); len(open) > 0 {
-		return []string{c.client.call(policy.Egress, c.server.Party, open) + " can pass"}
+		return []gap{{subject: c.client, direction: policy.Egress, peer: c.server.Party, ports: open, passes: true}}
 	}
 	return nil
 }

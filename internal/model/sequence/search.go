@@ -117,7 +117,7 @@ func (s *search) candidates() iter.Seq[write] {
 }
 
 // replay returns the gaps that some writes leave in the selected conditions.
-func replay(writes []write, selected func(*condition) bool) (gaps []string) {
+func replay(writes []write, selected func(*condition) bool) (gaps []gap) {
 	for _, w := range writes {
 		w.at = before
 	}

@@ -8,21 +8,16 @@ package sequence
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/change"
-	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/effect"
 )
 
 // KindNamespace is the kind of the objects that declare modes.
 const KindNamespace = "Namespace"
-
-// maxGaps limits the gaps that are described.
-const maxGaps = 5
 
 // planner has the objects of one change, and the pods that they affect.
 type planner struct {
@@ -44,7 +39,7 @@ func Of(plan *change.Plan, view *identity.View) *api.WriteOrder {
 	p.addConditions()
 
 	out := &api.WriteOrder{Writes: []api.ObjectWrite{}}
-	var gaps []string
+	var gaps []gap
 	for _, group := range p.groups() {
 		writes := order(group)
 		gaps = append(gaps, replay(writes, func(c *condition) bool { return c.essential })...)
@@ -53,19 +48,7 @@ func Of(plan *change.Plan, view *identity.View) *api.WriteOrder {
 
 	// Independent groups share their waits.
 	slices.SortStableFunc(out.Writes, func(a, b api.ObjectWrite) int { return cmp.Compare(a.Stage, b.Stage) })
-	out.Gaps = describe(gaps)
-	return out
-}
-
-// describe returns the warnings for some wrong verdicts.
-func describe(gaps []string) (out []string) {
-	gaps = ordered.Union(gaps)
-	if len(gaps) > maxGaps {
-		gaps = append(gaps[:maxGaps-1], fmt.Sprintf("%d more verdicts can be wrong", len(gaps)-maxGaps+1))
-	}
-	for _, gap := range gaps {
-		out = append(out, "no safe order of writes was found: while the change is written, "+gap)
-	}
+	out.Gaps, out.Transient = warnings(gaps), transient(gaps)
 	return out
 }
 

@@ -146,6 +146,26 @@ func TestOrders(t *testing.T) {
 	}
 }
 
+func TestGapsAreListed(t *testing.T) {
+	a, b := admits("app: a", "app: c"), admits("app: b", "app: c")
+	order := sequence.Of(newPlan(t, []string{standard("x", a), standard("y", b)}, []string{standard("x", b), standard("y", a)}, enforced))
+	if order.Transient == nil {
+		t.Fatalf("%s has no gap", brief(order))
+	}
+
+	gains := map[string]string{}
+	for _, c := range order.Transient.Changes {
+		if gains[c.Peer] = c.Gains; c.Service != "shop/a" || c.Direction != "ingress" || c.Loses != "" {
+			t.Errorf("got %+v, want only gains of the ingress of shop/a", c)
+		}
+	}
+	for peer, want := range map[string]string{"every pod": "everything", "world": "everything", "shop/c": "everything but TCP/80"} {
+		if gains[peer] != want {
+			t.Errorf("%s gains %q, want %q", peer, gains[peer], want)
+		}
+	}
+}
+
 // verdictsAfter returns those of a node that has received some writes.
 func verdictsAfter(t *testing.T, p *change.Plan, writes []api.ObjectWrite) map[modeltest.Probe]bool {
 	active := maps.Clone(p.Before.ByRef)
@@ -206,6 +226,9 @@ func checkOrder(t *testing.T, r *rand.Rand, p *change.Plan, order *api.WriteOrde
 	before, after := modeltest.Verdicts(p.Before.Set), modeltest.Verdicts(p.After.Set)
 	if !maps.Equal(verdictsAfter(t, p, order.Writes), after) {
 		return fmt.Errorf("the writes do not lead to the new policies")
+	}
+	if (len(order.Gaps) > 0) != (order.Transient != nil) {
+		return fmt.Errorf("got the warnings %q for the gaps %v", order.Gaps, order.Transient)
 	}
 	if len(order.Gaps) > 0 {
 		return nil
