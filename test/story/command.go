@@ -59,7 +59,7 @@ type output struct {
 	// Of a preview.
 	Breaks       []edge
 	Consequences []consequence
-	Order        struct{ Gaps []string }
+	Order        struct{ Transient effect }
 
 	Done      bool
 	Next      string
@@ -266,9 +266,7 @@ func (p *player) watchWrites(c *command, cmd *exec.Cmd) {
 	c.interrupted = map[call]string{}
 	observe := func(w write) {
 		defer close(w.resume)
-		p.settle()
-		p.flight.sweep()
-		between := p.observe(p.now)
+		between := p.observeBetween()
 		for x := range p.observed {
 			if between.verdicts[x].passes == no && c.interrupted[x] == "" {
 				c.interrupted[x] = w.request

@@ -42,7 +42,7 @@ func (p *player) commit(t *turn) {
 	switch {
 	case !p.folder:
 	case p.kubernetes:
-		p.engine.(*cluster).commit()
+		p.engine.(*cluster).commit(p.betweenFiles)
 	default:
 		p.applyFolder(t)
 	}

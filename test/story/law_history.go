@@ -69,13 +69,13 @@ type pastTurn struct {
 	ends     map[string]string // the end of a call for each address
 	names    map[string]string // the stored name of each service
 	nodes    map[string]string // its host
-	diverged bool              // no matrix has all of its verdicts: the hosts differed, or objects were written in any order
+	diverged bool              // no matrix has all of its verdicts, because the hosts differed
 }
 
 // chronicle adds a turn to the past.
 func (p *player) chronicle(t *turn) {
 	past := &pastTurn{
-		turn: t, period: period{t.began, time.Now()}, diverged: p.partitioned || t.verb == "heal" || p.lastUnordered.After(t.began),
+		turn: t, period: period{t.began, time.Now()}, diverged: p.partitioned || t.verb == "heal",
 		ends: map[string]string{}, names: map[string]string{}, nodes: map[string]string{},
 	}
 	for _, s := range p.running() {
@@ -165,19 +165,15 @@ const countingPeriod = time.Minute
 
 // mayHaveHappened reports whether a matrix at the time of a row has its verdict, or does not know its call.
 func (k *checker) mayHaveHappened(row recordedCall) bool {
-	if row.Rule == "(the pod has ended)" { // no matrix has such a pod
-		hadEnded := func(addr string) bool {
-			return !k.firstStop[addr].IsZero() && row.overlaps(period{k.firstStop[addr], time.Now()})
-		}
-		if hadEnded(row.ClientIP) || hadEnded(row.ServerIP) {
-			return true
-		}
-	}
-
 	// A row can have the time at which the daemon read the kernel's log or its counters.
 	during := period{row.Time.Add(-longWait), row.Last}
 	if row.Estimated {
 		during.Time = row.Time.Add(-countingPeriod)
+	}
+
+	// No matrix has a pod that has ended.
+	if row.Rule == "(the pod has ended)" && (k.wasVacant(row.ClientIP, during) || k.wasVacant(row.ServerIP, during)) {
+		return true
 	}
 
 	return slices.ContainsFunc(k.past, func(t *pastTurn) bool {
@@ -195,8 +191,21 @@ func (k *checker) mayHaveHappened(row recordedCall) bool {
 		}
 		// The verdict for the address of a name depends on the lookups of each pod.
 		return t.overlaps(during) &&
-			(t.diverged || isName(x.server) || agrees(t.before) || agrees(t.after) || k.isNamedGap(t.turn, x, row.Verdict != "deny"))
+			(t.diverged || isName(x.server) || agrees(t.before) || agrees(t.after) || slices.ContainsFunc(t.between, agrees))
 	})
+}
+
+// wasVacant reports whether, in some turn of a period, a pod with an address stopped or had no successor yet.
+func (k *checker) wasVacant(addr string, during period) bool {
+	vacant := false
+	for _, t := range k.past {
+		vacant = vacant || slices.ContainsFunc(k.stops[addr], func(at time.Time) bool { return t.overlaps(period{at, at}) })
+		if vacant && t.overlaps(during) {
+			return true
+		}
+		vacant = vacant && t.ends[addr] == ""
+	}
+	return false
 }
 
 // hasCause reports whether a daemon was stopped after a gap began. No story fills a buffer or a disk.

@@ -128,20 +128,12 @@ func (c *cluster) applyAsOther(o object) {
 		return
 	}
 	c.w.addToFolder(o)
-	c.commit()
+	c.commit(func() {}) // only this object has changed
 }
 
-// commit applies the folder, and deletes the objects that have left it.
-func (c *cluster) commit() {
-	// The order of these writes is that of the user's tool, so only a single one has to be whole.
-	writes := 0
-	defer func() {
-		if writes > 1 {
-			c.w.flight.end(func(*stream) bool { return true })
-			c.w.lastUnordered = time.Now()
-		}
-	}()
-
+// commit applies the folder, and deletes the objects that have left it. It calls between after each write but the last.
+func (c *cluster) commit(between func()) {
+	var writes []func()
 	current := map[string]object{}
 	for _, file := range c.w.files() {
 		for _, o := range readObjects(file) {
@@ -150,18 +142,23 @@ func (c *cluster) commit() {
 			}
 			current[pathOf(o)] = o
 			if string(toJSON(o)) != string(toJSON(c.applied[pathOf(o)])) {
-				c.api.put(o)
-				writes++
+				writes = append(writes, func() { c.api.put(o) })
 			}
 		}
 	}
 	for path, o := range c.applied {
 		if current[path] == nil {
-			c.api.remove(o)
-			writes++
+			writes = append(writes, func() { c.api.remove(o) })
 		}
 	}
 	c.applied = current
+
+	for i, write := range writes {
+		if i > 0 {
+			between()
+		}
+		write()
+	}
 }
 
 // settle waits until the daemon has the policies of the API server.

@@ -36,6 +36,7 @@ func init() {
 type turn struct {
 	verb          string // the event, or the command without its arguments
 	before, after matrix
+	between       []matrix // after its single writes to the Kubernetes API
 	began         time.Time
 
 	command  *command      // nil for an event
@@ -57,8 +58,9 @@ type turn struct {
 type player struct {
 	world
 	memory
-	terminal *host  // where the user types
-	now      matrix // its verdicts are nil until a turn needs it
+	terminal *host    // where the user types
+	now      matrix   // its verdicts are nil until a turn needs it
+	between  []matrix // of the current turn
 	turns    int
 	past     []*pastTurn
 	lastNews time.Time // of the last turn that a team only sees after a delay
@@ -182,6 +184,7 @@ func (p *player) turn(verb string, happen func(t *turn)) *turn {
 	t := &turn{verb: verb, before: p.matrix(), began: time.Now()}
 	isUnderTraffic := p.flight.isRunning()
 	happen(t)
+	t.between, p.between = p.between, nil
 	if t.after.verdicts == nil {
 		t.after = t.before
 		if !p.partitioned && t.refused == nil { // the hosts of a partition have no common matrix

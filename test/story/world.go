@@ -56,8 +56,7 @@ type world struct {
 	digests       map[string]*policyDigest // by text
 	outsideFolder map[string]bool          // the projects with a policy that the folder lacks
 
-	firstStop     map[string]time.Time // when a pod with an address first stopped
-	lastUnordered time.Time            // when the user's tool last wrote several objects, in its own order
+	stops map[string][]time.Time // of the pods with an address
 }
 
 // A service is one part of the application.
@@ -251,13 +250,11 @@ func (w *world) stopPods(s *service, keep int) {
 }
 
 func (w *world) noteStop(p *pod) {
-	if w.firstStop == nil {
-		w.firstStop = map[string]time.Time{}
+	if w.stops == nil {
+		w.stops = map[string][]time.Time{}
 	}
 	for _, addr := range p.addrs {
-		if w.firstStop[addr.String()].IsZero() {
-			w.firstStop[addr.String()] = time.Now()
-		}
+		w.stops[addr.String()] = append(w.stops[addr.String()], time.Now())
 	}
 }
 

@@ -1,0 +1,33 @@
+package story
+
+import "testing"
+
+func TestGapExcusesOnlyWhatItNames(t *testing.T) {
+	w := world{zone: &zone{}}
+	for _, name := range []string{"web", "api", "db"} {
+		w.services = append(w.services, &service{id: "shop/" + name, project: "shop", name: name})
+	}
+	x := call{"shop/api", "shop/db", 5432}
+
+	for name, c := range map[string]struct {
+		gap     permissionChange // of the ingress of shop/db
+		between answer
+		want    bool
+	}{
+		"the call":        {permissionChange{Peer: "shop/api", Loses: "TCP/5432"}, no, true},
+		"a group":         {permissionChange{Peer: "every pod", Loses: "everything"}, no, true},
+		"no such state":   {permissionChange{Peer: "every pod", Loses: "everything"}, yes, false},
+		"another port":    {permissionChange{Peer: "shop/api", Loses: "everything but TCP/5432"}, no, false},
+		"another client":  {permissionChange{Peer: "shop/web", Loses: "TCP/5432"}, no, false},
+		"another outcome": {permissionChange{Peer: "shop/api", Gains: "TCP/5432"}, no, false},
+	} {
+		c.gap.Service, c.gap.Direction = "shop/db", "ingress"
+		preview := &command{}
+		preview.Order.Transient.Changes = []permissionChange{c.gap}
+		change := &turn{command: &command{preview: preview}, between: []matrix{{verdicts: map[call]verdict{x: {passes: c.between}}}}}
+
+		if got := w.isNamedGap(change, x, false); got != c.want {
+			t.Errorf("%s: got %t, want %t", name, got, c.want)
+		}
+	}
+}
