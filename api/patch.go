@@ -19,7 +19,8 @@ type PatchRequest struct {
 	Subjects []string  `json:"subjects,omitempty"` // only these parts of the alert, such as "shop/db:TCP/5432"
 	Until    time.Time `json:"until,omitzero"`     // when the permissions for Calls and Alert end
 
-	// Ahead writes the rules for Calls also at the ends that no policy isolates yet, for a caller that is about to do so.
+	// Ahead writes the rules for Calls also at the ends that no policy isolates yet. That is the default, unless
+	// policies are signed.
 	Ahead bool `json:"ahead,omitempty"`
 	// Future takes an unknown service in Calls for one that will be deployed under that name.
 	Future bool `json:"future,omitempty"`

@@ -13,7 +13,7 @@ type Rework struct {
 	Create  []string     `json:"create,omitempty"` // generated policies as YAML; each gets another name if its own is taken
 	Add     []Addition   `json:"add,omitempty"`
 	Record  []Answer     `json:"record,omitempty"`
-	Tidy    []PolicyName `json:"tidy,omitempty"` // to delete if they have become pointless
+	Tidy    []PolicyName `json:"tidy,omitempty"` // to delete if they have become pointless, or a new policy has their rules
 }
 
 // Removal takes permissions out of a policy.

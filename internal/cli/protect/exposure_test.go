@@ -241,7 +241,7 @@ spec:
 
 func TestClosingNamesOpenDirectionOfPresentService(t *testing.T) {
 	s := newShopWithOpenEgress(t)
-	s.protect("", "--close", "close shop", "the egress of shop/db is open now, and will be denied too", "!the ingress of", "!except")
+	s.protect("", "--close", "close shop", "the egress of shop/db is open now, and will be denied too", "!the ingress of")
 	s.protect("", "--yes --details --close", "close shop", "!ingress only")
 }
 
@@ -261,7 +261,9 @@ spec:
 func TestClosingKeepsAllowedCallThatWasNeverMade(t *testing.T) {
 	s := newShopWithOpenEgress(t)
 	s.command("allow shop/db shop/web TCP/8080 --yes")
-	s.protect("", "--close", "will be denied too, except for calls that you allowed", "!allow it again")
+	s.protect("", "--yes --close", "will be denied too, unless", "!allow it again")
+	s.expect(true, call{"shop/db", "shop/web", 8080})
+	s.expect(false, call{"shop/db", "shop/web", 8081})
 }
 
 func TestClosingKeepsNoCallThatWasDeniedSince(t *testing.T) {

@@ -19,6 +19,7 @@ func (r *run) printStep(step *rollout.Step) {
 	r.paragraph()
 	out.Item("step  ", "%s", r.stepTitle(step))
 	r.printRules(step, r.Opts.Details)
+	r.printReplaced(step)
 	r.printOpenDNS(step)
 	r.printEffect(step)
 	if step.Action == rollout.TryLookups || step.Action == rollout.RestrictLookups {
@@ -37,6 +38,14 @@ func (r *run) printStep(step *rollout.Step) {
 		out.Warning(indent+"risk: ", "%s", r.RiskText(risk))
 	}
 	r.printAccepted(step)
+}
+
+// printReplaced names the separate policies that first policies replace.
+func (r *run) printReplaced(step *rollout.Step) {
+	folded := slices.DeleteFunc(slices.Clone(step.Change.Docs), func(d rollout.Document) bool { return !d.Deletes() })
+	if len(folded) > 0 && (step.Action == rollout.Try || step.Action == rollout.Promote) {
+		r.out().Item(indent+"replaces: ", "%s", policyNames(folded))
+	}
 }
 
 // maxTrialGains limits the lines for the gains of a trial, which has one for every server. Its scope sums them up.
@@ -77,7 +86,8 @@ func gainLines(e *api.Effect) []cli.EffectLine {
 
 func (r *run) stepTitle(step *rollout.Step) string {
 	services := rollout.List(r.env.ShowAll(step.Services))
-	policies := cli.Plural(len(step.Change.Docs), "generated policy", "generated policies")
+	written := slices.DeleteFunc(slices.Clone(step.Change.Docs), rollout.Document.Deletes)
+	policies := cli.Plural(len(written), "generated policy", "generated policies")
 	switch step.Action {
 	case rollout.Update:
 		return "add the allowed calls to the policies of " + services
@@ -90,8 +100,8 @@ func (r *run) stepTitle(step *rollout.Step) string {
 		if !slices.ContainsFunc(step.Change.Docs, func(d rollout.Document) bool { return d.Edit == nil }) {
 			return "set mode alert, which blocks nothing, for " + services
 		}
-		if len(step.Change.Docs) < len(step.Services) {
-			return fmt.Sprintf("apply %s (%s), and set mode alert, which blocks nothing, for %s", policies, policyNames(step.Change.Docs), services)
+		if len(written) < len(step.Services) {
+			return fmt.Sprintf("apply %s (%s), and set mode alert, which blocks nothing, for %s", policies, policyNames(written), services)
 		}
 		return fmt.Sprintf("apply %s in mode alert, which blocks nothing: %s", policies, services)
 	case rollout.TryShadow:

@@ -77,19 +77,16 @@ func decidedEdges(edges []flow.Edge, calls []permit.Call) (out []api.Connection)
 	return out
 }
 
-// recordsDecision reports whether allowing a call leaves a decision, from which the first policy of an end gets its rule.
-// A temporary permission and a team leave none. Nor does a patch to files that opens the call, which may never be committed.
-func (b *Builder) recordsDecision(c permit.Call) bool {
-	if !c.Until.IsZero() || b.source.Namespace != "" || !b.fitsDecision(c) {
-		return false
-	}
-	return b.request.Folder == nil || b.Writer.Passes(c)
+// onlyDecides reports whether the ends that allow a call already get no rule for it. Unlike a rule, a decision needs no
+// signature.
+func (b *Builder) onlyDecides(c permit.Call) bool {
+	r := b.request
+	return b.source.Signed && r.Folder == nil && !r.Ahead && !r.Future && c.Until.IsZero() && b.fitsDecision(c)
 }
 
-// unwritten returns the named calls between services that have not happened, and whose rules do not show the decision. An
-// allowed one got no rule at an end that is open, or that a wider rule allows. Only a decision gets it into the first or
-// the narrower policy of that end. A denied one may only lack a rule, and its refusal lets a later preview name it.
-func (b *Builder) unwritten() (out []api.Connection) {
+// unseen returns the named calls between services that have not happened, and still need a decision. A policy that is
+// generated from evidence then includes an allowed call, and a preview names a denied one that it would open.
+func (b *Builder) unseen() (out []api.Connection) {
 	if len(b.request.Calls) == 0 {
 		return nil
 	}

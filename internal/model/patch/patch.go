@@ -46,6 +46,8 @@ type Source struct {
 	Namespace string
 	// AnySource edits a policy wherever it is defined, for a caller that edits the user's files too.
 	AnySource bool
+	// Signed means that an edit of the active policies is refused or raises an alert, because it has no signature.
+	Signed bool
 }
 
 // Builder collects the intents of one request.
@@ -163,7 +165,7 @@ func (b *Builder) Decide(calls ...permit.Call) bool {
 			calls[i].Aliased = b.request.Deny && len(b.allowedOrigins(c.Client.Workload, name)) > 0
 		}
 		calls[i].Pin = b.request.Deny && b.needsPin(calls[i])
-		calls[i].Ahead = !b.request.Deny && (b.request.Ahead || b.request.Future || !b.recordsDecision(calls[i]))
+		calls[i].Ahead = !b.request.Deny && !b.onlyDecides(calls[i])
 	}
 	if b.request.Deny {
 		return b.Write(b.deny, calls...)
@@ -323,7 +325,7 @@ func (b *Builder) Finish() (api.Patch, error) {
 		out.Effect = impact.Between(b.Writer.View, b.Writer.Set, b.Writer.Result(), b.source.Now)
 	}
 	if b.request.Until.IsZero() { // accepting an edge would give it a lasting rule later
-		out.Edges = append(decidedEdges(b.source.Edges, slices.Concat(b.decided, b.covered)), b.unwritten()...)
+		out.Edges = append(decidedEdges(b.source.Edges, slices.Concat(b.decided, b.covered)), b.unseen()...)
 	}
 	return out, nil
 }

@@ -126,12 +126,12 @@ func (r *Run) ClosingStep(ctx context.Context) (*Step, error) {
 	if broken := impact.OfKind(r.Unintended(ctx, step, p), breaks); len(broken) > 0 {
 		return nil, r.brokenByClosing(broken[0])
 	}
-	step.Risks = slices.Concat(r.risks(p, Close), r.closingRisks(len(kept) > 0), lost, r.expectedPeerRisks(), []string{r.requirement()})
+	step.Risks = slices.Concat(r.risks(p, Close), r.closingRisks(), lost, r.expectedPeerRisks(), []string{r.requirement()})
 	return step, nil
 }
 
-// keepUnusedCalls returns the rules for the calls that a user allowed, and that have not passed yet. An end that was open got
-// no rule then, and closing isolates it without generating one. If no rules can be written, risks names the calls.
+// keepUnusedCalls converts the accepted calls that have not passed yet into rules at the ends that closing isolates. Neither
+// a review nor "allow" up to v0.7.0 writes those. If no rules can be written, risks names the calls.
 func (r *Run) keepUnusedCalls(ctx context.Context) (docs []Document, risks []string, err error) {
 	getsIsolated := func(service string, d policy.Direction) bool {
 		inRun := slices.ContainsFunc(r.Report.Services, func(s *Service) bool { return s.Name == service })
@@ -164,13 +164,8 @@ func (r *Run) keepUnusedCalls(ctx context.Context) (docs []Document, risks []str
 	return docs, nil, nil
 }
 
-// closingRisks describes what closing takes from the present services that are open in a direction. keepsCalls means
-// that the step has rules from [Run.keepUnusedCalls].
-func (r *Run) closingRisks(keepsCalls bool) (risks []string) {
-	exception := ""
-	if keepsCalls {
-		exception = ", except for calls that you allowed"
-	}
+// closingRisks describes what closing takes from the present services that are open in a direction.
+func (r *Run) closingRisks() (risks []string) {
 	for _, direction := range directions {
 		var open []string
 		for _, s := range r.Report.Services {
@@ -179,7 +174,8 @@ func (r *Run) closingRisks(keepsCalls bool) (risks []string) {
 			}
 		}
 		if len(open) > 0 {
-			risks = append(risks, fmt.Sprintf("the %s of %s is open now, and will be denied too%s", direction, r.Facts.list(open), exception))
+			risks = append(risks, fmt.Sprintf("the %s of %s is open now, and will be denied too, unless a rule allows the call",
+				direction, r.Facts.list(open)))
 		}
 	}
 	return risks

@@ -146,14 +146,13 @@ func (r *Run) narrowing(ctx context.Context, group []*wideness) (intent api.Rewo
 // with their rules. The rule of an overruled answer replaces only those whose peers can overlap its own.
 func (r *Run) replace(intent *api.Rework, service string, generated []Document, lost []reasons.Permission, overruled []api.Addition, v *revision) {
 	fresh := ParseOne(generated[0].Text)
-	add := api.Addition{Service: service, YAML: generated[0].Text}
+	add := api.Addition{Service: service, YAML: generated[0].Text, Permissions: v.permissions()}
 	for _, x := range reasons.Allowed(fresh) {
 		replaced := lost
 		if slices.ContainsFunc(overruled, func(a api.Addition) bool { return slices.Contains(a.Permissions, x.Key()) }) {
 			replaced = withPeersLike(x, lost)
 		}
-		isAnswered := v != nil && slices.ContainsFunc(v.answered, func(q api.Question) bool { return v.implements(q, x) })
-		if isAnswered || replaces(x, replaced) {
+		if replaces(x, replaced) {
 			add.Permissions = append(add.Permissions, x.Key())
 		}
 	}

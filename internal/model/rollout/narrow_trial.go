@@ -110,7 +110,7 @@ func (r *Run) planNarrowed(ctx context.Context, t *narrowTrial, busy map[string]
 		if err != nil {
 			return plan, err
 		}
-		// An answer gets no rule while wider ones allow its calls, so a shadow that is older than it has none either.
+		// An answer that v0.7.0 recorded at an open end has no rule, and neither has a shadow that is older than it.
 		answered, _, err := r.splitAnswerRules(ctx, service)
 		if err != nil {
 			return plan, err

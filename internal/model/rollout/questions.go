@@ -56,8 +56,11 @@ func (r *Run) decideService(ctx context.Context, plan *Plan, s *Service) error {
 // policies, so the generator's questions are raised only if the user agrees to narrow them. If there is a new answer, the
 // next step of the service is a revision.
 func (r *Run) decideRevision(ctx context.Context, plan *Plan, s *Service) error {
-	if s.Next == Update || r.isNarrowed(s.Name) { // narrowing applies the answers itself
+	if s.Next == Update {
 		return nil
+	}
+	if r.isNarrowed(s.Name) {
+		return r.reviseBeforeEnforcing(ctx, s)
 	}
 
 	// Whether a service is a proxy matters even if its policy allows all current traffic, because a proxy's call to the
@@ -74,6 +77,25 @@ func (r *Run) decideRevision(ctx context.Context, plan *Plan, s *Service) error 
 
 	v, err := r.revisionOf(ctx, s.Name)
 	if v != nil {
+		s.Next = Revise
+	}
+	return err
+}
+
+// reviseBeforeEnforcing leaves the new answers about a service to its narrowing, unless they allow calls that its
+// policies would begin to block before that is active.
+func (r *Run) reviseBeforeEnforcing(ctx context.Context, s *Service) error {
+	if s.Stage == Enforced {
+		return nil
+	}
+	v, err := r.revisionOf(ctx, s.Name)
+	if v == nil {
+		return err
+	}
+
+	rules := api.Addition{Service: s.Name, YAML: v.generated.Text, Permissions: v.permissions()}
+	_, opening, err := r.splitByEffect(ctx, []api.Addition{rules})
+	if len(opening) > 0 {
 		s.Next = Revise
 	}
 	return err

@@ -105,6 +105,19 @@ func (v *revision) contradicts(x reasons.Permission, why reasons.Reason) bool {
 	})
 }
 
+// permissions returns the keys of the generated permissions that implement the answers. v may be nil.
+func (v *revision) permissions() (keys []string) {
+	if v == nil {
+		return nil
+	}
+	for _, x := range v.proposed {
+		if slices.ContainsFunc(v.answered, func(q api.Question) bool { return v.implements(q, x) }) {
+			keys = append(keys, x.Key())
+		}
+	}
+	return keys
+}
+
 // implements reports whether a permission has a port of the rules for an answer. Those can cover more ports than the
 // question names, such as a short range.
 func (v *revision) implements(q api.Question, x reasons.Permission) bool {

@@ -128,7 +128,10 @@ func (r *Run) firstPolicies(ctx context.Context, s *Service) (docs []Document, i
 	if docs, err = r.generate(ctx, s.Name); err == nil && len(docs) == 0 {
 		s.Block(nil, Blocker{Reason: r.Facts.silentReason(), silent: true, Commands: r.closeCommands(s.Name)})
 	}
-	collides := s.Mode == enforceMode && s.Next != Try
+	if s.Next == Try {
+		intent.Tidy = r.foldable(ctx, s.Name)
+	}
+	collides := len(intent.Tidy) > 0 || (s.Mode == enforceMode && s.Next != Try)
 	for i, d := range docs {
 		docs[i].Rules = r.withoutFalseClaims(d.Rules)
 		intent.Create = append(intent.Create, d.Text)
@@ -138,6 +141,20 @@ func (r *Run) firstPolicies(ctx context.Context, s *Service) (docs []Document, i
 		intent = api.Rework{}
 	}
 	return docs, intent, err
+}
+
+// foldable returns the separate policies of a service, which its first policy replaces if it has their rules. Files keep
+// them, because the user's tool may delete them first, or never.
+func (r *Run) foldable(ctx context.Context, service string) (names []api.PolicyName) {
+	if r.Opts.Out != "" {
+		return nil
+	}
+	for _, p := range r.Facts.revisable(service) {
+		if len(p.Types) == 0 && r.editable(ctx, p.Key()) {
+			names = append(names, api.PolicyName(p.Key()))
+		}
+	}
+	return names
 }
 
 // onlySetsMode reports whether an action changes the mode of a service and none of its policies.

@@ -61,8 +61,12 @@ func (r *rework) add(a api.Addition) error {
 		}
 
 		target := r.target(s, fresh, rules)
+		if !isolated && !mustIsolate { // an open end needs only the rules that no traffic would restore when it is isolated
+			target = r.separate(s, service.Service.Name+" answers", 0)
+			rules = ofAnswers(rules, d, reasons.Of(fresh))
+		}
 		rules = policytext.Minus(rules, r.opening(&target, d, rules, reasons.Of(fresh), nil))
-		if !mustIsolate && (!isolated || len(rules) == 0) {
+		if !mustIsolate && len(rules) == 0 {
 			return nil
 		}
 		policytext.SetRules(&target, d, slices.Concat(target.Rules(d), rules))
@@ -72,6 +76,14 @@ func (r *rework) add(a api.Addition) error {
 		return cmp.Or(r.put(target), r.checkAdded(s, rules, table))
 	})
 	return err
+}
+
+// ofAnswers returns the parts of generated rules that implement an answer.
+func ofAnswers(rules []policy.Rule, d policy.Direction, table reasons.Table) []policy.Rule {
+	return policytext.Without(rules, func(part policy.Rule) bool {
+		x := reasons.Split(d, part)[0]
+		return table.Permission(d, x.Peer, x.Port).Basis != api.BasisWider
+	})
 }
 
 // checkAdded records added rules. It returns an error if a Deny rule defeats one that implements an answer. One that

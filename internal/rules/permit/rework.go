@@ -2,6 +2,7 @@ package permit
 
 import (
 	"fmt"
+	"slices"
 
 	"k8s.io/apimachinery/pkg/labels"
 
@@ -173,10 +174,27 @@ func MayBePointless(p *policy.Policy) bool {
 	return policytext.Pointless(p) || (wasEmptied && len(policytext.Settings(p)) == 1 && p.Spec.Lookups == nil)
 }
 
-// tidy deletes a policy that may be pointless, if that changes no permission of any pod.
+// isFolded reports whether the policies that the intent has created for the pods of a separate one have all of its rules.
+func (r *rework) isFolded(p *policy.Policy) bool {
+	if !isSeparate(p) || p.Spec.Priority != 0 || !r.mayEdit(p) {
+		return false
+	}
+	rest := *p
+	for _, v := range r.edits {
+		if v.policy == nil || r.start.find(v.key) != nil || !slices.Equal(r.universe.Selected(v.policy), r.universe.Selected(p)) {
+			continue
+		}
+		for _, d := range directions {
+			policytext.SetRules(&rest, d, policytext.Minus(rest.Rules(d), v.policy.Rules(d)))
+		}
+	}
+	return policytext.Pointless(&rest)
+}
+
+// tidy deletes a policy that may be pointless or is folded, if that changes no permission of any pod.
 func (r *rework) tidy(name api.PolicyName) error {
 	p := r.find(policy.Key(name))
-	if p == nil || !MayBePointless(p) || !r.changesNothing(r.withVersion(&version{key: p.Key()}), p) {
+	if p == nil || !(MayBePointless(p) || r.isFolded(p)) || !r.changesNothing(r.withVersion(&version{key: p.Key()}), p) {
 		return nil
 	}
 	return r.delete(name)

@@ -18,6 +18,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/model/resolve"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/detect/alerting"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/config"
 	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/permit"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
@@ -89,7 +90,9 @@ func (q *Service) checkOtherEngines(ctx context.Context, b *patch.Builder, curre
 }
 
 func (q *Service) patchSource() patch.Source {
-	return patch.Source{State: q.Desired.Snapshot().At(q.Index.View()), Now: q.Now()}
+	c := q.Config.Cluster
+	signed := c != nil && (c.Unsigned == config.UnsignedRefuse || c.Unsigned == config.UnsignedAlert)
+	return patch.Source{State: q.Desired.Snapshot().At(q.Index.View()), Now: q.Now(), Signed: signed}
 }
 
 func (q *Service) selectAlerts(r *api.PatchRequest, subjects []string) ([]alert.Alert, error) {
