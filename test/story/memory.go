@@ -229,8 +229,11 @@ func (p *player) rememberChange(t *turn) {
 		p.generations = append(p.generations, t)
 	}
 
+	// A step that only deletes shadows or expired policies prints no number, but is the next one to be undone.
+	isUnnumbered := slices.ContainsFunc(c.Steps, func(s protectStep) bool { return s.State == "applied" && s.Undo == "" })
+
 	switch reverted := p.reverted(t); {
-	case p.partitioned:
+	case p.partitioned, isUnnumbered:
 		p.history = nil
 	case c.verb == "undo" && reverted != nil && len(reverted.numbers) > 1:
 		reverted.numbers = reverted.numbers[:len(reverted.numbers)-1]
