@@ -1,6 +1,7 @@
 package backend
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -8,6 +9,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/history"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/kube"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -26,13 +28,17 @@ func (b *Cluster) planUndo(ctx context.Context, r api.ApplyRequest) (*plan, erro
 	}
 	p := &plan{undo: &reversal{target: t}}
 
-	for i, x := range t.entry.Policies {
-		live, err := b.find(ctx, x.PolicyName)
+	names, changes, err := b.revertedPolicies(ctx, t)
+	if err != nil {
+		return nil, err
+	}
+	for i, name := range names {
+		live, err := b.find(ctx, name)
 		if err != nil {
 			return nil, err
 		}
 		current := live.version()
-		text, err := t.RevertPolicy(t.Changes[i], current)
+		text, err := t.RevertPolicy(changes[i], current)
 		switch {
 		case err != nil:
 			return nil, err
@@ -42,15 +48,32 @@ func (b *Cluster) planUndo(ctx context.Context, r api.ApplyRequest) (*plan, erro
 			p.deletes = append(p.deletes, live)
 		default:
 			o, err := decode(text)
-			if err != nil || o.name() != x.PolicyName || o.GroupVersionKind().Group != kinds[o.Kind].group {
+			if err != nil || o.name() != name || o.GroupVersionKind().Group != kinds[o.Kind].group {
 				return nil, api.Errorf(api.Internal, "change %d: the earlier version of %s is damaged; nothing was changed",
-					t.Number, describe(x.PolicyName))
+					t.Number, describe(name))
 			}
 			p.puts = append(p.puts, generated(o))
 		}
-		p.undo.edits = append(p.undo.edits, api.PolicyText{PolicyName: x.PolicyName, Before: current, After: text})
+		p.undo.edits = append(p.undo.edits, api.PolicyText{PolicyName: name, Before: current, After: text})
 	}
 	return p, b.planUndoOfModes(ctx, p, r)
+}
+
+// revertedPolicies returns the objects that have a part of a change, each with that part.
+func (b *Cluster) revertedPolicies(ctx context.Context, t *target) (names []api.PolicyName, changes []history.PolicyChange, err error) {
+	for _, x := range t.entry.Policies {
+		names = append(names, x.PolicyName)
+	}
+	moved := t.Moved(func(ref state.PolicyRef) string {
+		live, findErr := b.find(ctx, api.PolicyName(ref.Key))
+		err = cmp.Or(err, findErr)
+		return live.version()
+	})
+	for _, c := range moved {
+		ref, _ := state.ParsePolicyRef(c.Slot) // Moved has parsed it
+		names = append(names, api.PolicyName(ref.Key))
+	}
+	return names, slices.Concat(t.Changes, moved), err
 }
 
 func (b *Cluster) planUndoOfModes(ctx context.Context, p *plan, r api.ApplyRequest) error {

@@ -118,6 +118,25 @@ func TestUndoRevertsWholeStep(t *testing.T) {
 	c.wantObjects(before)
 }
 
+func TestUndoFollowsMovedRules(t *testing.T) {
+	document := func(meta, spec string) string {
+		return "{apiVersion: bulkhead.dev/v1alpha1, kind: Policy, metadata: {namespace: shop, " + meta +
+			"}, spec: {podSelector: {matchLabels: {app: db}}, " + spec + "}}"
+	}
+	const allowed = "{ports: [{port: 7000, protocol: TCP}]}"
+	separate := document("name: extra, annotations: {bulkhead.dev/separate: 'true'}", "isolate: false, ingress: ["+allowed+"]")
+	first := document("name: db", "ingress: [{ports: [{port: 5432, protocol: TCP}]}, "+allowed+"]")
+
+	c := newCluster(t)
+	allow := c.apply(api.ApplyRequest{Files: files(separate)})
+	deletion := api.PolicyText{PolicyName: api.PolicyName{Kind: "Policy", Namespace: "shop", Name: "extra"}, Before: separate}
+	c.apply(api.ApplyRequest{Files: files(first), Edits: []api.PolicyText{deletion}})
+	c.apply(undoing(allow.Change))
+	if got := c.dump(); strings.Contains(got, "7000") || !strings.Contains(got, "5432") {
+		t.Errorf("got the objects\n%s\nwant only the rule for port 5432", got)
+	}
+}
+
 type deniedTunnel struct{}
 
 func (deniedTunnel) RoundTrip(*http.Request) (*http.Response, error) {

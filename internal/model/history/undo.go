@@ -15,7 +15,8 @@ import (
 
 // Undo plans the reversal of a change of the policies and modes that nodes store, and returns its edits of policies.
 func (t *Target) Undo(p *change.Plan) (edits []api.PolicyText, err error) {
-	for _, c := range t.Changes {
+	moved := t.Moved(func(ref state.PolicyRef) string { return p.Wanted[ref].Text })
+	for _, c := range slices.Concat(t.Changes, moved) {
 		ref, err := state.ParsePolicyRef(c.Slot)
 		if err != nil {
 			return nil, fmt.Errorf("history, generation %d: %w", t.Number, err)
@@ -57,14 +58,10 @@ func (t *Target) Undo(p *change.Plan) (edits []api.PolicyText, err error) {
 func (t *Target) RevertPolicy(c PolicyChange, current string) (string, error) {
 	// Every version is either the current one, or was stored when a change replaced it.
 	textOf := func(version *PolicyState) (string, error) {
-		switch version.hash() {
-		case HashOf(""):
-			return "", nil
-		case HashOf(current):
+		if version.hash() == HashOf(current) {
 			return current, nil
 		}
-		texts, err := t.log.Texts([]Hash{version.Text})
-		return texts[version.Text], err
+		return t.textOf(version)
 	}
 	before, beforeErr := textOf(c.Before)
 	after, afterErr := textOf(c.After)
@@ -94,6 +91,15 @@ func (t *Target) RevertPolicy(c PolicyChange, current string) (string, error) {
 	prevents := func(x PolicyChange) bool { return x.Slot == c.Slot && works(x.Before) && !works(x.After) }
 	ref, _ := state.ParsePolicyRef(c.Slot) // the caller has found the policy by it
 	return "", t.conflict(ref.String(), t.latest(func(g Generation) bool { return slices.ContainsFunc(g.Changes, prevents) }))
+}
+
+// textOf returns the text of a version that is no longer current.
+func (t *Target) textOf(version *PolicyState) (string, error) {
+	if text, known := t.supposed[version.hash()]; known || version.hash() == HashOf("") {
+		return text, nil
+	}
+	texts, err := t.log.Texts([]Hash{version.Text})
+	return texts[version.Text], err
 }
 
 // hash returns the hash of a version's text, which is empty if the policy does not exist.

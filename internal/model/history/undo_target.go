@@ -17,6 +17,8 @@ type Target struct {
 	Generation
 	later []Generation // newest first
 	log   Log
+
+	supposed map[Hash]string // the texts of the changes from [Target.Moved]
 }
 
 // Target returns change n. If n is 0, it returns the latest change that a user requested and that is neither an undo

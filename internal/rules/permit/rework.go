@@ -2,7 +2,6 @@ package permit
 
 import (
 	"fmt"
-	"slices"
 
 	"k8s.io/apimachinery/pkg/labels"
 
@@ -181,7 +180,7 @@ func (r *rework) isFolded(p *policy.Policy) bool {
 	}
 	rest := *p
 	for _, v := range r.edits {
-		if v.policy == nil || r.start.find(v.key) != nil || !slices.Equal(r.universe.Selected(v.policy), r.universe.Selected(p)) {
+		if v.policy == nil || r.start.find(v.key) != nil || !policytext.SameSubject(v.policy, p) {
 			continue
 		}
 		for _, d := range directions {

@@ -91,6 +91,11 @@ func Pointless(p *policy.Policy) bool {
 	return p.Kind == policy.KindPolicy && len(settings) == 0 && SameRules(p, &blank)
 }
 
+// SameSubject reports whether two policies of namespaces have the same selector for the same one.
+func SameSubject(a, b *policy.Policy) bool {
+	return a.Namespace == b.Namespace && a.Spec.PodSelector.String() == b.Spec.PodSelector.String()
+}
+
 // mergePolicies returns current with the change from base to changed, or else the name of a part that both changed.
 func mergePolicies(base, changed, current *policy.Policy) (_ *policy.Policy, conflict string) {
 	out := *current
