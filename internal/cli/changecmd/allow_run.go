@@ -253,7 +253,7 @@ func (a *app) printOutcome(o outcome, d *decision, achieved bool) {
 	case !achieved && d.intent.Deny && len(o.Edges) > 0 && o.Result != nil && len(o.Obstacles) > 0:
 		a.Stdout().Prose("the denial is recorded, so generated policies leave the call out")
 	case !achieved:
-	case len(o.Pending) > 0 && len(o.Edges) == 0 && !d.DryRun && d.out == "":
+	case len(o.Pending) > 0 && (len(o.Edges) == 0 || len(o.Edits) > 0) && !d.DryRun && d.out == "":
 		a.Stdout().Prose("the denial is recorded, but does not apply yet")
 	case len(o.Edits) == 0 && d.intent.Deny && len(o.Edges) > 0 && !d.DryRun && len(o.Notes) > 0:
 		a.Stdout().Prose("the denial is recorded, so generated policies leave the call out; no active policy was changed")

@@ -61,6 +61,61 @@ func TestFirstPolicyReplacesSeparateOnes(t *testing.T) {
 	}
 }
 
+func TestUndoFollowsRulesIntoFirstPolicies(t *testing.T) {
+	s := newShop(t)
+	s.command("allow shop/api shop/db 7000")
+	s.command("allow shop/api shop/db 7001")
+	s.protect("", "--yes", "replaces: Policy shop/api-to-db, Policy shop/db-from-api")
+	s.command("undo 1")
+	s.protect("", "--yes", finished)
+	s.expect(true, apiCall, call{"shop/api", "shop/db", 7001})
+	if d := s.decide(plannedCall); d.Egress.Rule != "" || d.Ingress.Rule != "" {
+		t.Errorf("got %+v, want a rule at neither end", d)
+	}
+}
+
+func TestUndoKeepsLearnedCall(t *testing.T) {
+	s := newShop(t)
+	s.apply("enforce", sameNamespace)
+	s.command("allow shop/api shop/db 5432")
+	s.protect("", narrowShared, "applied")
+	s.protect("", "--yes", narrowed)
+	s.command("undo 2")
+	s.expect(true, apiCall)
+}
+
+func TestFirstPolicyDropsRefusedRule(t *testing.T) {
+	s := newShop(t)
+	s.command("allow shop/api shop/db 7000")
+	_, err := s.client.Decide(t.Context(), api.ReviewRequest{Decision: "refuse", Client: "shop/api", Server: "shop/db", Protocol: "TCP", Port: 7000})
+	s.check(err)
+	s.protect("", "--yes", "apply 2 generated policies")
+	s.expect(true, apiCall)
+	s.expect(false, plannedCall)
+}
+
+func TestDenyWithdrawsNameAtOpenEnd(t *testing.T) {
+	s := newShop(t)
+	s.command("allow shop/api pay.example.com 443")
+	out, err := s.execute("", []string{"deny", "shop/api", "pay.example.com", "443"})
+	if left := s.policyNames(); err == nil || len(left) > 0 {
+		t.Errorf("got the policies %q and error %v, want none, and an error because the call still passes\n%s", left, err, out)
+	}
+}
+
+func TestChangedAnswerBesideNarrowing(t *testing.T) {
+	for _, choice := range []string{"nobody", "198.51.100.0/24"} {
+		s := newShop(t)
+		s.apply("enforce", nativePolicy("no-egress", selectsDB+", policyTypes: [Egress]"))
+		s.protect("", "--yes --answer "+published+"=outside")
+		s.protect("", narrowDB+","+published+"="+choice, "no policy isolates its ingress", "!"+finished)
+		s.protect("", narrowDB, "try narrower policies")
+		s.protect("", "--yes", narrowed)
+		s.expect(false, nextVisitor)
+		s.expect(choice != "nobody", firstVisitor)
+	}
+}
+
 func TestClosingConvertsDecisionWithoutRule(t *testing.T) {
 	s, backup := newShopWithOpenEgress(t), call{"shop/db", "staging/api", 7000}
 	edges := []api.Connection{{Client: backup.client, Server: backup.server, Protocol: "TCP", Port: backup.port}}

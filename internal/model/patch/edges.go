@@ -77,11 +77,25 @@ func decidedEdges(edges []flow.Edge, calls []permit.Call) (out []api.Connection)
 	return out
 }
 
-// onlyDecides reports whether the ends that allow a call already get no rule for it. Unlike a rule, a decision needs no
-// signature.
+// onlyDecides reports whether the ends that allow a call already get no rule for it. A learned call needs none: its traffic
+// gives it one, which an undo must not take away. And unlike a rule, a decision needs no signature.
 func (b *Builder) onlyDecides(c permit.Call) bool {
 	r := b.request
-	return b.source.Signed && r.Folder == nil && !r.Ahead && !r.Future && c.Until.IsZero() && b.fitsDecision(c)
+	if r.Ahead || r.Future || !c.Until.IsZero() || b.source.Namespace != "" || !b.fitsDecision(c) {
+		return false
+	}
+	return (b.source.Signed && r.Folder == nil) || (b.isLearned(c) && b.Writer.Passes(c))
+}
+
+// isLearned reports whether generated policies include a call because of its traffic.
+func (b *Builder) isLearned(c permit.Call) bool {
+	for i := range b.source.Edges {
+		e := &b.source.Edges[i]
+		if isOnPort(c, e) && includes(c.Client, e.Client) && includes(c.Server, e.Server) && e.Allowed() && e.Count() > 0 {
+			return true
+		}
+	}
+	return false
 }
 
 // unseen returns the named calls between services that have not happened, and still need a decision. A policy that is

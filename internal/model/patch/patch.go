@@ -183,6 +183,10 @@ func (b *Builder) Decide(calls ...permit.Call) bool {
 // narrow one. The refusal then keeps it out of that policy.
 func (b *Builder) deny(calls ...permit.Call) error {
 	err := b.Writer.Deny(calls...)
+	if errors.Is(err, permit.ErrOpenEgress) || errors.Is(err, permit.ErrOpenNode) || errors.Is(err, permit.ErrWideRule) {
+		err = cmp.Or(b.Writer.Withdraw(calls...), err)
+	}
+
 	switch recorded := len(calls) == 1 && len(decidedEdges(b.source.Edges, calls)) > 0; {
 	case err == nil:
 		for _, c := range calls {

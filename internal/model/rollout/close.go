@@ -11,7 +11,6 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/directory"
-	"github.com/bulkhead-firewall/bulkhead/internal/model/exposure"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/impact"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/policytext"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
@@ -203,10 +202,10 @@ func (f *Facts) isOpen(service string, d policy.Direction) bool {
 // brokenByClosing returns the error for a call that closing would break.
 func (r *Run) brokenByClosing(c api.Consequence) error {
 	err := fmt.Errorf("close %s: it would break %s: %s", r.Opts.Namespace, r.Facts.edgeText(*c.Call), c.Cause)
-	for _, s := range r.Report.Services {
-		if touches(*c.Call, s.Name) && r.hasOpenDirection(s) && len(r.Facts.Own(s.Name)) > 0 {
-			narrow := r.Opts.Scope.Option("--answer", r.Facts.showID(exposure.ServiceQuestion(s.Name))+"="+narrowChoice).Out(r.Opts.Out)
-			return command.Errorf("%w; first give %s rules for both directions: %s", err, r.Facts.Words.Name(s.Name), narrow)
+	ends := map[policy.Direction]string{policy.Egress: c.Call.Client, policy.Ingress: c.Call.Server}
+	for _, d := range []policy.Direction{policy.Egress, policy.Ingress} { // the order in which a call meets them
+		if service := ends[d]; len(r.Facts.Own(service)) > 0 && r.Opts.Selects(service) && r.Facts.isOpen(service, d) {
+			return command.Errorf("%w; first give %s rules for both directions: %s", err, r.Facts.Words.Name(service), r.narrowCommand(service))
 		}
 	}
 	call := r.Facts.Call(*c.Call)

@@ -40,7 +40,7 @@ func (r *Run) promotion(ctx context.Context, service string) (intent api.Rework,
 	for _, shadow := range append(r.Facts.tried(service), r.Facts.shadowsOf(generated[min(len(generated), 1):])...) {
 		intent.Promote = append(intent.Promote, api.Promotion{PolicyName: api.PolicyName(shadow.Key()), Generated: permissions})
 	}
-	intent.Tidy = r.foldable(ctx, service)
+	r.fold(ctx, &intent, service)
 	intent.Add, rules, err = r.accepted(ctx, service)
 	return intent, rules, err
 }

@@ -33,6 +33,10 @@ func (r *Run) CheckPublishedPorts(ctx context.Context, now *Facts) error {
 		if choice != outsideChoice && r.waitsForNarrowing(q) {
 			continue
 		}
+		if now.answers[id] == choice && proposal.Networks(choice) != nil && now.isOpen(q.Service, policy.Ingress) {
+			r.Report.Waitf(id, "the answer to %s keeps no client out yet, because no policy isolates its ingress; to change that: %s",
+				r.Facts.question(id), r.narrowCommand(q.Service))
+		}
 		if now.answers[id] == choice && (choice == outsideChoice || choice == nobodyChoice) {
 			if err := r.checkVerdict(ctx, now, q, choice == nobodyChoice); err != nil {
 				return err

@@ -60,7 +60,7 @@ func (r *Run) decideRevision(ctx context.Context, plan *Plan, s *Service) error 
 		return nil
 	}
 	if r.isNarrowed(s.Name) {
-		return r.reviseBeforeEnforcing(ctx, s)
+		return r.reviseBeforeNarrowing(ctx, s)
 	}
 
 	// Whether a service is a proxy matters even if its policy allows all current traffic, because a proxy's call to the
@@ -82,15 +82,18 @@ func (r *Run) decideRevision(ctx context.Context, plan *Plan, s *Service) error 
 	return err
 }
 
-// reviseBeforeEnforcing leaves the new answers about a service to its narrowing, unless they allow calls that its
-// policies would begin to block before that is active.
-func (r *Run) reviseBeforeEnforcing(ctx context.Context, s *Service) error {
-	if s.Stage == Enforced {
-		return nil
-	}
+// reviseBeforeNarrowing leaves the new answers about a service to its narrowing, unless they replace earlier ones, whose
+// rules must go, or allow calls that its policies would begin to block in the meantime.
+func (r *Run) reviseBeforeNarrowing(ctx context.Context, s *Service) error {
 	v, err := r.revisionOf(ctx, s.Name)
-	if v == nil {
+	switch {
+	case v == nil:
 		return err
+	case slices.ContainsFunc(v.answered, func(q api.Question) bool { return r.Facts.answers[q.ID] != "" }):
+		s.Next = Revise
+		return nil
+	case s.Stage == Enforced:
+		return nil
 	}
 
 	rules := api.Addition{Service: s.Name, YAML: v.generated.Text, Permissions: v.permissions()}

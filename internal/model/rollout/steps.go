@@ -108,6 +108,7 @@ func (r *Run) documents(ctx context.Context, plan *Plan) (docs map[string][]Docu
 		for _, d := range docs[s.Name] {
 			rules[s.Name] = append(rules[s.Name], d.Rules...)
 		}
+		slices.SortStableFunc(result.docs, createdFirst)
 		for j, d := range result.docs {
 			if d.Edit.Before == "" { // a new policy is merged into its file
 				d = Document{Key: d.Key, Text: d.Text}
@@ -129,7 +130,7 @@ func (r *Run) firstPolicies(ctx context.Context, s *Service) (docs []Document, i
 		s.Block(nil, Blocker{Reason: r.Facts.silentReason(), silent: true, Commands: r.closeCommands(s.Name)})
 	}
 	if s.Next == Try {
-		intent.Tidy = r.foldable(ctx, s.Name)
+		r.fold(ctx, &intent, s.Name)
 	}
 	collides := len(intent.Tidy) > 0 || (s.Mode == enforceMode && s.Next != Try)
 	for i, d := range docs {
@@ -141,20 +142,6 @@ func (r *Run) firstPolicies(ctx context.Context, s *Service) (docs []Document, i
 		intent = api.Rework{}
 	}
 	return docs, intent, err
-}
-
-// foldable returns the separate policies of a service, which its first policy replaces if it has their rules. Files keep
-// them, because the user's tool may delete them first, or never.
-func (r *Run) foldable(ctx context.Context, service string) (names []api.PolicyName) {
-	if r.Opts.Out != "" {
-		return nil
-	}
-	for _, p := range r.Facts.revisable(service) {
-		if len(p.Types) == 0 && r.editable(ctx, p.Key()) {
-			names = append(names, api.PolicyName(p.Key()))
-		}
-	}
-	return names
 }
 
 // onlySetsMode reports whether an action changes the mode of a service and none of its policies.

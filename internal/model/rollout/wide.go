@@ -12,6 +12,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/model/exposure"
 	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/policytext"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -264,6 +265,11 @@ func (r *Run) KeptOpenBy() (names []string) {
 		}
 	}
 	return names
+}
+
+// narrowCommand returns the command that narrows the policies of a service, and isolates its open directions.
+func (r *Run) narrowCommand(service string) command.Command {
+	return r.Opts.Scope.Option("--answer", r.Facts.showID(exposure.ServiceQuestion(service))+"="+narrowChoice).Out(r.Opts.Out)
 }
 
 // isNarrowed reports whether the user has chosen in this run to narrow a policy of a service.
