@@ -67,6 +67,8 @@ func Write(dir string, edits []api.PolicyText) (paths []string, err error) {
 		switch {
 		case errors.Is(err, policytext.ErrNotFound) && (e.Before == "" || MayBeCarrier(key) && e.After != ""):
 			changed[names.Path(key)] = e.After
+		case errors.Is(err, policytext.ErrNotFound) && e.After == "" && isSeparate(e.Before):
+			// A live command added it beside the folder's policies. The caller prints how to delete it.
 		case errors.Is(err, policytext.ErrNotFound):
 			return nil, fmt.Errorf("%s is not in %s; nothing was written", key, dir)
 		case err != nil:
@@ -98,6 +100,11 @@ func Write(dir string, edits []api.PolicyText) (paths []string, err error) {
 		}
 	}
 	return paths, nil
+}
+
+func isSeparate(text string) bool {
+	p, _ := policytext.Parse(text)
+	return p != nil && p.Annotations[policytext.SeparateAnnotation] != ""
 }
 
 // MayBeCarrier reports whether a policy has the name of one that only sets the mode of a service. [Write] adds such a
