@@ -52,6 +52,7 @@ func (n *Node) connectFlows(e env.Env) {
 		LearnOpen: n.Attach.LearnOpen,
 		Counted:   n.Shadows.Count,
 		Report:    n.Alerting.Report,
+		Storing:   n.Alerting.StoreAlerts,
 		Decided:   n.Alerting.AckDecided,
 		Detectors: []observe.Detector{
 			beacons,

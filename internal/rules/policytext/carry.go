@@ -91,7 +91,7 @@ func Pointless(p *policy.Policy) bool {
 	return p.Kind == policy.KindPolicy && len(settings) == 0 && SameRules(p, &blank)
 }
 
-// SameSubject reports whether two policies of namespaces have the same selector for the same one.
+// SameSubject reports whether two policies have the same namespace and pod selector.
 func SameSubject(a, b *policy.Policy) bool {
 	return a.Namespace == b.Namespace && a.Spec.PodSelector.String() == b.Spec.PodSelector.String()
 }

@@ -5,6 +5,7 @@ package alerting
 import (
 	"context"
 	"log/slog"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -46,6 +47,8 @@ type Manager struct {
 	responses      responses
 	evaluatedWith  atomic.Pointer[evaluated]
 	lastChanges    atomic.Pointer[[]*lastChange]
+
+	storing sync.Mutex // keeps an older version of an alert from being written last
 }
 
 // Hooks are the calls into components that import this package.
@@ -91,5 +94,5 @@ func (am *Manager) Restore() {
 func (am *Manager) Run(ctx context.Context) {
 	routine.All(ctx, am.alerts.Run, am.routineAlerts)
 	am.Reevaluate()
-	am.storeAlerts()
+	am.StoreAlerts()
 }

@@ -36,11 +36,14 @@ func (am *Manager) routineAlerts(ctx context.Context) {
 	_ = routine.Every(ctx, alertsEvery, func() {
 		am.Reevaluate()
 		am.forgetChanges()
-		am.storeAlerts()
+		am.StoreAlerts()
 	})
 }
 
-func (am *Manager) storeAlerts() {
+// StoreAlerts writes the alerts that have changed.
+func (am *Manager) StoreAlerts() {
+	am.storing.Lock()
+	defer am.storing.Unlock()
 	changed, removed := am.alerts.List.Changes()
 	err := am.store.PutAlerts(changed, removed)
 	if err != nil {

@@ -82,6 +82,9 @@ type Hooks struct {
 	Counted func(Observation)
 	// Report receives each new or denied connection as a candidate for an alert.
 	Report func(c alert.Case, conn policy.Connection)
+	// Storing, if set, is called before edges are stored, and stores the alerts so far. After a crash, a stored edge
+	// counts as reported.
+	Storing func()
 	// Decided is called after held edges of a client were accepted or refused.
 	Decided func(client string)
 }

@@ -40,6 +40,10 @@ func (ob *Observer) storeLearned() bool {
 	o.Services, o.Forgotten = ob.index.Changed()
 	var former formerStored
 	o.Former, former = ob.formerStored.next(ob.index, ob.now())
+
+	if len(o.Edges) > 0 && ob.hooks.Storing != nil {
+		ob.hooks.Storing()
+	}
 	err := store.PutObserved(ob.store, o)
 	if err == nil {
 		ob.formerStored = former
