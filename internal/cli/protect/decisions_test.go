@@ -108,12 +108,17 @@ func TestChangedAnswerBesideNarrowing(t *testing.T) {
 		s := newShop(t)
 		s.apply("enforce", nativePolicy("no-egress", selectsDB+", policyTypes: [Egress]"))
 		s.protect("", "--yes --answer "+published+"=outside")
-		s.protect("", narrowDB+","+published+"="+choice, "no policy isolates its ingress", "!"+finished)
-		s.protect("", narrowDB, "try narrower policies")
+		s.protect("", narrowDB+","+published+"="+choice, "try narrower policies")
 		s.protect("", "--yes", narrowed)
 		s.expect(false, nextVisitor)
 		s.expect(choice != "nobody", firstVisitor)
 	}
+}
+
+func TestAnswerOfNetworksWaitsForIsolation(t *testing.T) {
+	s := newShop(t)
+	s.apply("enforce", nativePolicy("no-egress", selectsDB+", policyTypes: [Egress]"))
+	s.protect("", "--yes --answer "+published+"=198.51.100.0/24", "no policy isolates its ingress", "!"+finished)
 }
 
 func TestClosingConvertsDecisionWithoutRule(t *testing.T) {

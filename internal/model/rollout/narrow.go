@@ -136,7 +136,8 @@ func (r *Run) narrowing(ctx context.Context, group []*wideness) (intent api.Rewo
 			return intent, err
 		}
 		if len(docs) > 0 {
-			r.replace(&intent, service, docs, lost[service], overruled, v)
+			contradicted := r.removeContradicted(&intent, service, v, lost[service])
+			r.replace(&intent, service, docs, slices.Concat(lost[service], contradicted), overruled, v)
 		}
 	}
 	return intent, nil

@@ -82,18 +82,15 @@ func (r *Run) decideRevision(ctx context.Context, plan *Plan, s *Service) error 
 	return err
 }
 
-// reviseBeforeNarrowing leaves the new answers about a service to its narrowing, unless they replace earlier ones, whose
-// rules must go, or allow calls that its policies would begin to block in the meantime.
+// reviseBeforeNarrowing leaves the new answers about a service to its narrowing, unless they allow calls that its
+// policies would begin to block in the meantime.
 func (r *Run) reviseBeforeNarrowing(ctx context.Context, s *Service) error {
+	if s.Stage == Enforced {
+		return nil
+	}
 	v, err := r.revisionOf(ctx, s.Name)
-	switch {
-	case v == nil:
+	if v == nil {
 		return err
-	case slices.ContainsFunc(v.answered, func(q api.Question) bool { return r.Facts.answers[q.ID] != "" }):
-		s.Next = Revise
-		return nil
-	case s.Stage == Enforced:
-		return nil
 	}
 
 	rules := api.Addition{Service: s.Name, YAML: v.generated.Text, Permissions: v.permissions()}

@@ -55,17 +55,10 @@ func (r *Run) answered(ctx context.Context, plan *Plan, s *Service) ([]Document,
 	}
 
 	var intent api.Rework
-	var live, removed, added []reasons.Permission
+	removed := r.removeContradicted(&intent, s.Name, v, nil)
+	var live, added []reasons.Permission
 	for _, p := range r.Facts.revisable(s.Name) {
 		live = append(live, reasons.Allowed(p.parsed)...)
-		why := reasons.Of(p.parsed)
-		own := slices.DeleteFunc(without(reasons.Allowed(p.parsed), v.proposed), func(x reasons.Permission) bool {
-			return !v.contradicts(x, why.Permission(x.Direction, x.Peer, x.Port))
-		})
-		if len(own) > 0 {
-			intent.Remove = append(intent.Remove, api.Removal{PolicyName: api.PolicyName(p.Key()), Service: s.Name, Permissions: reasons.Keys(own)})
-			removed = append(removed, own...)
-		}
 	}
 	for _, x := range without(v.proposed, live) {
 		if replaces(x, removed) || slices.ContainsFunc(v.answered, func(q api.Question) bool { return isAbout(q, x) || v.implements(q, x) }) {
@@ -92,6 +85,25 @@ func (r *Run) answered(ctx context.Context, plan *Plan, s *Service) ([]Document,
 		}
 	}
 	return docs, nil
+}
+
+// removeContradicted adds to an intent the removal of the permissions that the answers in v contradict, apart from those
+// that it removes already, and returns them. v may be nil.
+func (r *Run) removeContradicted(intent *api.Rework, service string, v *revision, lost []reasons.Permission) (removed []reasons.Permission) {
+	if v == nil {
+		return nil
+	}
+	for _, p := range r.Facts.revisable(service) {
+		why := reasons.Of(p.parsed)
+		own := slices.DeleteFunc(without(reasons.Allowed(p.parsed), slices.Concat(v.proposed, lost)), func(x reasons.Permission) bool {
+			return !v.contradicts(x, why.Permission(x.Direction, x.Peer, x.Port))
+		})
+		if len(own) > 0 {
+			intent.Remove = append(intent.Remove, api.Removal{PolicyName: api.PolicyName(p.Key()), Service: service, Permissions: reasons.Keys(own)})
+			removed = append(removed, own...)
+		}
+	}
+	return removed
 }
 
 // contradicts reports whether an answer is about a permission that is not generated, and that is wide or admits outside
