@@ -230,7 +230,9 @@ func (p *player) rememberChange(t *turn) {
 	}
 
 	// A step that only deletes shadows or expired policies prints no number, but is the next one to be undone.
-	isUnnumbered := slices.ContainsFunc(c.Steps, func(s protectStep) bool { return s.State == "applied" && s.Undo == "" })
+	isUnnumbered := slices.ContainsFunc(c.Steps, func(s protectStep) bool {
+		return s.State == "applied" && (s.Action == "discard" || s.Action == "end-trial")
+	})
 
 	switch reverted := p.reverted(t); {
 	case p.partitioned, isUnnumbered:

@@ -241,7 +241,7 @@ spec:
 
 func TestClosingNamesOpenDirectionOfPresentService(t *testing.T) {
 	s := newShopWithOpenEgress(t)
-	s.protect("", "--close", "close shop", "the egress of shop/db is open now, and will be denied too", "!the ingress of")
+	s.protect("", "--close", "close shop", "the egress of shop/db is open now, and will be denied too", "!the ingress of", "!except")
 	s.protect("", "--yes --details --close", "close shop", "!ingress only")
 }
 

@@ -132,14 +132,14 @@ func TestIntents(t *testing.T) {
 	for _, c := range []struct{ name, policies, intent, want, wantText string }{
 		{"an own policy", portable("p", db), allow, "web-to-db; p" + opens, ""},
 		{"the same call twice", portable("p", db), allow + "," + allow, "web-to-db; p" + opens, "ingress:\n  - {" + fromWeb + ", ports: [{protocol: TCP, port: 5432}]}\n"},
-		{"a policy for every pod", portable("p", "podSelector: {}"), allow, "web-to-db; db-from-web" + opens, "isolate: false"},
+		{"a policy for every pod", portable("p", "podSelector: {}"), allow, "web-to-db; db-from-web" + opens, "isolate: false\n  " + db},
 		{"a shared policy", portable("p", "podSelector: {matchLabels: {tier: back}}"), allow, "web-to-db; db-from-web" + opens, ""},
 		{"a label that others may get", portable("p", "podSelector: {matchLabels: {tier: front}}"), "allow shop/db shop/web 80",
 			"db-to-web; web-from-db; shop/web +TCP/80 shop/db", ""},
 		{"a shadow", native("p", db+", mode: shadow"), allow, "web-to-db; db-from-web", ""},
 		{"an expired rule", native("p", db+", ingress: [{"+fromWeb+", "+sql+", expires: 2024-01-01}]"), allow, "web-to-db; p" + opens, ""},
 		{"a job without labels", portable("p", db), "allow shop/backup shop/db 5432",
-			"backup-to-db; db-from-backup; shop/db +TCP/5432 shop/backup", "bulkhead.dev/service: backup"},
+			"backup-to-db; db-from-backup; shop/db +TCP/5432 shop/backup", "from: [{podSelector: {matchLabels: {bulkhead.dev/service: backup}}}]"},
 		{"the port of a Service", portable("p", db), "allow shop/web shop/db 80", "web-to-db; p" + opens, ""},
 		{"the API server", closedWeb, "allow shop/web 10.96.0.1 443", "p; shop/web +TCP/6443 kube-apiserver", "apiServer: true"},
 		{"an outside endpoint", closedWeb, "allow shop/web shop/legacy 80", "p; shop/web +TCP/1521 198.51.100.7", "name: legacy"},
@@ -159,7 +159,7 @@ func TestIntents(t *testing.T) {
 			"deny-db-from-10-0-0-0-24; 10.0.0.0/24 → shop/db TCP/5432: a CIDR stands only for outside addresses, so the call stays allowed for shop/web; " +
 				"deny each service by name", ""},
 		{"a block with denied pods", portable("p", db), "deny 10.0.0.0/24 shop/db 5432", "deny-db-from-10-0-0-0-24", ""},
-		{"a block of one pod", portable("p", db), "allow 10.0.0.2/32 shop/db 5432", "web-to-db; p" + opens, "app: web"},
+		{"a block of one pod", portable("p", db), "allow 10.0.0.2/32 shop/db 5432", "web-to-db; p" + opens, fromWeb},
 		{"no isolation", "", deny, "deny-web-to-db; shop/web -TCP/5432 shop/db", ""},
 	} {
 		got, texts := summary(sourceOf(t, cluster(), c.policies), request(t, c.intent))
@@ -178,7 +178,7 @@ func TestAllowCronJobBeforeItsFirstRun(t *testing.T) {
 	source.Services = directory.Of(directory.Snapshot{View: source.State.View, CronJobs: cronJobs})
 
 	got, texts := summary(source, request(t, "allow shop/report shop/db 5432"))
-	if !strings.HasPrefix(got, "report-to-db; p; shop/db +TCP/5432 ") || !strings.Contains(texts, ": report") {
+	if !strings.HasPrefix(got, "report-to-db; p; shop/db +TCP/5432 ") || !strings.Contains(texts, "from: [{podSelector: {matchLabels: {app: report}}}]") {
 		t.Errorf("got %s\n%s\nwant a rule for the job in p", got, texts)
 	}
 }
