@@ -25,7 +25,7 @@ func (t *Target) Moved(current func(state.PolicyRef) string) (out []PolicyChange
 			continue
 		}
 		before, after := t.parsed(c.Before), t.parsed(c.After)
-		if after.Annotations[policytext.SeparateAnnotation] == "" {
+		if !policytext.IsSeparate(after) {
 			continue
 		}
 

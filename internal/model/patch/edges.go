@@ -67,10 +67,7 @@ func callsOfEdge(view *identity.View, e *flow.Edge) (out []permit.Call) {
 func decidedEdges(edges []flow.Edge, calls []permit.Call) (out []api.Connection) {
 	for i := range edges {
 		e := &edges[i]
-		covers := func(c permit.Call) bool {
-			return isOnPort(c, e) && includes(c.Client, e.Client) && includes(c.Server, e.Server)
-		}
-		if slices.ContainsFunc(calls, covers) {
+		if slices.ContainsFunc(calls, func(c permit.Call) bool { return hasEdge(c, e) }) {
 			out = append(out, NameOf(e.Key))
 		}
 	}
@@ -91,7 +88,7 @@ func (b *Builder) onlyDecides(c permit.Call) bool {
 func (b *Builder) isLearned(c permit.Call) bool {
 	for i := range b.source.Edges {
 		e := &b.source.Edges[i]
-		if isOnPort(c, e) && includes(c.Client, e.Client) && includes(c.Server, e.Server) && e.Allowed() && e.Count() > 0 {
+		if hasEdge(c, e) && e.Allowed() && e.Count() > 0 {
 			return true
 		}
 	}
@@ -130,6 +127,11 @@ func (b *Builder) fitsDecision(c permit.Call) bool { return isBetweenServices(c)
 // isBetweenServices reports whether a call has one port, and a service at each end.
 func isBetweenServices(c permit.Call) bool {
 	return c.Client.Workload != nil && c.Server.Workload != nil && c.EndPort <= c.Port
+}
+
+// hasEdge reports whether an edge is part of a call.
+func hasEdge(c permit.Call, e *flow.Edge) bool {
+	return isOnPort(c, e) && includes(c.Client, e.Client) && includes(c.Server, e.Server)
 }
 
 func isOnPort(c permit.Call, e *flow.Edge) bool {

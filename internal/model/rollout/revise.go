@@ -42,7 +42,7 @@ func (r *Run) revisionOf(ctx context.Context, service string) (*revision, error)
 // revisable returns the own policies of a service, and the separate ones that the writer added for it.
 func (f *Facts) revisable(service string) []ActivePolicy {
 	return f.selecting(service, func(p ActivePolicy) bool {
-		return !p.wide && !p.Shadow() && p.parsed != nil && (len(p.Types) > 0 || p.parsed.Annotations[policytext.SeparateAnnotation] != "")
+		return !p.wide && !p.Shadow() && p.parsed != nil && (len(p.Types) > 0 || policytext.IsSeparate(p.parsed))
 	})
 }
 

@@ -104,7 +104,7 @@ func Write(dir string, edits []api.PolicyText) (paths []string, err error) {
 
 func isSeparate(text string) bool {
 	p, _ := policytext.Parse(text)
-	return p != nil && p.Annotations[policytext.SeparateAnnotation] != ""
+	return policytext.IsSeparate(p)
 }
 
 // MayBeCarrier reports whether a policy has the name of one that only sets the mode of a service. [Write] adds such a

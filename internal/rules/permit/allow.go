@@ -84,7 +84,7 @@ func (w *Writer) allow(s *side, c Call) error {
 	explicit := c.Explicit
 	if explicit && s.rule.Expires.IsZero() {
 		for _, p := range w.about(s) {
-			if isSeparate(p) && !s.keepsBlock(p) {
+			if policytext.IsSeparate(p) && !s.keepsBlock(p) {
 				w.remove(s, p, policy.ActionDeny)
 			}
 		}
@@ -228,7 +228,7 @@ func (s *side) keepsBlock(p *policy.Policy) bool {
 func isDefault(r ruling) bool { return r.Rule == "" }
 
 func deniedBy(r ruling) error {
-	if isSeparate(r.Policy) {
+	if policytext.IsSeparate(r.Policy) {
 		return fmt.Errorf("%w by %s", errBlocked, r.Policy.Key())
 	}
 	return fmt.Errorf("%s denies it; edit that rule", describe(r))

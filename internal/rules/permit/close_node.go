@@ -58,5 +58,5 @@ func (w *Writer) NodeShadow(service *identity.Workload, calls []Call) policy.Pol
 
 // IsNodeShadow reports whether p, which may be nil, has the form of [Writer.NodeShadow].
 func IsNodeShadow(p *policy.Policy) bool {
-	return p != nil && p.Kind == policy.KindPolicy && p.Spec.NoNode && p.Spec.NoIsolation && len(p.Spec.Egress) == 0 && !isSeparate(p)
+	return p != nil && p.Kind == policy.KindPolicy && p.Spec.NoNode && p.Spec.NoIsolation && len(p.Spec.Egress) == 0 && !policytext.IsSeparate(p)
 }

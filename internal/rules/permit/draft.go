@@ -75,7 +75,7 @@ func (o *origin) about(pod *effect.Party) []policy.Key {
 
 // with returns the draft with a new version of a policy. It fails if the policy's kind cannot express that version.
 func (d draft) with(p policy.Policy) (draft, error) {
-	if isSeparate(&p) && policytext.Pointless(&p) {
+	if policytext.IsSeparate(&p) && policytext.Pointless(&p) {
 		return d.withVersion(&version{key: p.Key()}), nil
 	}
 	if _, err := policy.Marshal(p); err != nil {

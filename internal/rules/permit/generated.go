@@ -101,7 +101,7 @@ func (r *rework) checkAdded(s *side, rules []policy.Rule, table reasons.Table) e
 		}
 		switch allowing, denying := r.rulings(answered, r.setOf(answered)); {
 		case len(allowing) > 0 || len(denying) == 0 || isDefault(denying[0]):
-		case !isSeparate(denying[0].Policy):
+		case !policytext.IsSeparate(denying[0].Policy):
 			return deniedBy(denying[0])
 		default:
 			key := denying[0].Policy.Key()

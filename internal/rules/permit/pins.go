@@ -17,7 +17,7 @@ import (
 // pin gives a denied call a Deny rule in a separate policy at each end that denies it, unless it has one.
 func (w *Writer) pin(sides []*side) {
 	for _, s := range sides {
-		separate := slices.DeleteFunc(w.about(s), func(p *policy.Policy) bool { return !isSeparate(p) })
+		separate := slices.DeleteFunc(w.about(s), func(p *policy.Policy) bool { return !policytext.IsSeparate(p) })
 		var own []policy.Policy
 		for _, p := range separate {
 			own = append(own, *p)
@@ -37,7 +37,7 @@ func (w *Writer) pin(sides []*side) {
 // for a limited time. A Deny rule that decides a verdict is no pin, and stays.
 func (w *Writer) unpin(s *side) {
 	for _, p := range w.about(s) {
-		if !isSeparate(p) || !w.mayEdit(p) {
+		if !policytext.IsSeparate(p) || !w.mayEdit(p) {
 			continue
 		}
 		allowing, denying := w.rulings(s, w.setOf(s))
@@ -79,7 +79,7 @@ func Bans(set *policy.Set, client netip.Addr, server *identity.Workload, port po
 		return err == nil && block.Contains(client) && x.CoversPort(&port)
 	}
 	return slices.ContainsFunc(set.About(server, policy.Ingress), func(p *policy.Policy) bool {
-		return isSeparate(p) && slices.ContainsFunc(p.Spec.Ingress, func(r policy.Rule) bool {
+		return policytext.IsSeparate(p) && slices.ContainsFunc(p.Spec.Ingress, func(r policy.Rule) bool {
 			return r.Action == policy.ActionDeny && slices.ContainsFunc(reasons.Split(policy.Ingress, r), matches)
 		})
 	})

@@ -91,7 +91,7 @@ func carried(before, after string, current *policy.Policy) (*policy.Policy, erro
 	}
 	if merged == nil { // it has lost its last rule
 		merged = &policy.Policy{Annotations: current.Annotations, Spec: policy.Spec{NoIsolation: true}}
-		if !isSeparate(current) {
+		if !policytext.IsSeparate(current) {
 			return nil, errors.New("a revision cannot delete a policy")
 		}
 	}

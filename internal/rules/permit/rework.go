@@ -175,7 +175,7 @@ func MayBePointless(p *policy.Policy) bool {
 
 // isFolded reports whether the policies that the intent has created for the pods of a separate one have all of its rules.
 func (r *rework) isFolded(p *policy.Policy) bool {
-	if !isSeparate(p) || p.Spec.Priority != 0 || !r.mayEdit(p) {
+	if !policytext.IsSeparate(p) || p.Spec.Priority != 0 || !r.mayEdit(p) {
 		return false
 	}
 	rest := *p

@@ -118,7 +118,7 @@ func (w *Writer) separate(s *side, name string, priority int32) policy.Policy {
 	}
 	fits := func(o *policy.Policy) bool {
 		sameSubject := reflect.DeepEqual(o.Spec.PodSelector, p.Spec.PodSelector)
-		return isSeparate(o) && sameSubject && o.Spec.Priority == priority && w.mayEdit(o)
+		return policytext.IsSeparate(o) && sameSubject && o.Spec.Priority == priority && w.mayEdit(o)
 	}
 
 	p.Name = w.freeName(p.Key(), name, fits)
@@ -129,8 +129,6 @@ func (w *Writer) separate(s *side, name string, priority int32) policy.Policy {
 	}
 	return p
 }
-
-func isSeparate(p *policy.Policy) bool { return p.Annotations[policytext.SeparateAnnotation] != "" }
 
 // name returns a name such as "db-from-web". It has both ends, so that the folders of two clients never define the same
 // policy for their common server.

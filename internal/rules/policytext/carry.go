@@ -63,7 +63,7 @@ func Carry(before, after, onto string) (string, error) {
 	switch {
 	case field != "":
 		return "", fmt.Errorf("%s: %w in its %s", current.Key(), ErrConflict, field)
-	case Pointless(merged) && (after == "" || merged.Annotations[SeparateAnnotation] != ""):
+	case Pointless(merged) && (after == "" || IsSeparate(merged)):
 		return "", nil
 	}
 	return Rewrite(onto, *merged)
@@ -90,6 +90,9 @@ func Pointless(p *policy.Policy) bool {
 	blank := policy.Policy{Spec: policy.Spec{PodSelector: p.Spec.PodSelector, Priority: p.Spec.Priority, NoIsolation: true}}
 	return p.Kind == policy.KindPolicy && len(settings) == 0 && SameRules(p, &blank)
 }
+
+// IsSeparate reports whether a policy, which may be nil, has the [SeparateAnnotation].
+func IsSeparate(p *policy.Policy) bool { return p != nil && p.Annotations[SeparateAnnotation] != "" }
 
 // SameSubject reports whether two policies have the same namespace and pod selector.
 func SameSubject(a, b *policy.Policy) bool {
