@@ -33,6 +33,7 @@ func (ns *Namespace) Apply(want *Ruleset) (int, error) { return ns.ApplyLearned(
 func (ns *Namespace) ApplyLearned(want *Ruleset, list []Learned) (int, error) {
 	ns.mu.Lock()
 	defer ns.mu.Unlock()
+	ns.inFlight = ruleset.InFlight{}
 	ns.names.Plan(list)
 	defer ns.names.Plan(nil)
 	want = ns.withoutMissingFeatures(want)

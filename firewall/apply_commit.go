@@ -6,6 +6,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/bulkhead-firewall/bulkhead/internal/firewall/ruleset"
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/flowlog"
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
 )
@@ -33,15 +34,18 @@ func (ns *Namespace) commitSeeded(changes, seeds, rest []Change) error {
 	return ns.commit(rest)
 }
 
-// commit applies changes, in one transaction for each network namespace. Large deletions from interval sets follow
-// separately.
+// commit applies changes, in one transaction for each network namespace. Deletions from interval sets follow separately
+// if they are large, or if other sets may receive their entries.
 func (ns *Namespace) commit(changes []Change) error {
-	for _, p := range []Place{AtNode, InWorkload} {
-		if !slices.ContainsFunc(changes, func(c Change) bool { return c.Table.Place == p }) {
-			continue
-		}
-		if err := ns.commitAt(p, changes); err != nil {
-			return err
+	first, rest := ruleset.AdditionsFirst(changes)
+	for _, part := range [][]Change{first, rest} {
+		for _, p := range []Place{AtNode, InWorkload} {
+			if !slices.ContainsFunc(part, func(c Change) bool { return c.Table.Place == p }) {
+				continue
+			}
+			if err := ns.commitAt(p, part); err != nil {
+				return err
+			}
 		}
 	}
 	return nil
@@ -63,6 +67,9 @@ func (ns *Namespace) commitAt(p Place, changes []Change) error {
 	}
 	if p == AtNode {
 		return send(changes)
+	}
+	if ns.inFlight.Next(changes) {
+		nft.AwaitPackets()
 	}
 	ns.drainRemovedFilter(changes)
 	defer ns.drainQueue(changes)()

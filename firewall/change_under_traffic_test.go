@@ -151,6 +151,47 @@ func TestChangesLoseNothing(t *testing.T) {
 	}
 }
 
+// TestMovedPermissionLosesNothing moves a permission between the sets of a client. Each request has a new socket, so that
+// no cached verdict hides the sets, and the senders never pause, so that a commit finds some of them in the rules.
+func TestMovedPermissionLosesNothing(t *testing.T) {
+	t.Parallel()
+	node := newTestNode(t)
+	client, server := node.workload(t), node.workload(t)
+	server.serve(t, 80, 53)
+	block := egress(testEntry("10.77.0.0/24", 0, 0, 0))
+	other := testEntry("192.0.2.0/24", 0, 0, 0)
+	forms := []policy.Sides{
+		egress(other, testEntry(server.v4.String(), identity.UDP, 53, 53)),
+		egress(other, testEntry(server.v4.String(), 0, 0, 0)),
+	}
+	client.apply(t, policy.Enforce, block)
+	kerneltest.In(t, client.path, "sysctl", "-qw", "net.ipv4.ip_local_port_range=40000 40999") // each change lists the requests
+
+	var done atomic.Bool
+	var senders sync.WaitGroup
+	defer senders.Wait()
+	defer done.Store(true)
+	for range 4 {
+		senders.Go(func() {
+			for !done.Load() {
+				c, err := client.dial("udp", netip.AddrPortFrom(server.v4, 53), kerneltest.Patience(true))
+				if err != nil {
+					t.Error(err)
+					return
+				}
+				if !exchange(c, []byte("x"), kerneltest.Patience(true)) {
+					t.Errorf("the request from %s has no response", c.LocalAddr())
+				}
+				c.Close()
+			}
+		})
+	}
+	for i := range 60 {
+		client.apply(t, policy.Enforce, forms[i%len(forms)])
+		client.apply(t, policy.Enforce, block)
+	}
+}
+
 // churn returns entries for unrelated peers that differ for each i.
 func churn(i int) []policy.Entry {
 	return []policy.Entry{

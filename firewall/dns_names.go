@@ -73,6 +73,7 @@ func (ns *Namespace) Learn(list []Learned) error {
 		return nil // the next Apply writes them
 	}
 
+	ns.inFlight = ruleset.InFlight{}
 	ns.names.Plan(list)
 	defer ns.names.Plan(nil)
 	return errors.Join(ns.widenNames(), ns.narrowNames())

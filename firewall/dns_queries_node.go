@@ -10,6 +10,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/firewall/queryfilter"
 	"github.com/bulkhead-firewall/bulkhead/internal/firewall/ruleset"
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/netns"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
 )
 
 // nodeQueries is a workload's share of the node's filter for DNS queries.
@@ -111,14 +112,11 @@ func (ns *Namespace) checkNodeQueries(trust time.Duration) (repairs []string, er
 	return repairs, nil
 }
 
-// drainTime is far longer than the kernel needs to read a query.
-const drainTime = 20 * time.Millisecond
-
 // drain flushes the chains that send queries to a filter, before that is deleted. The kernel empties its maps at once,
 // which would deny the queries that it is reading.
 func (ns *Namespace) drain(flushes []Change) {
 	if len(flushes) > 0 && ns.commit(flushes) == nil { // the filter is deleted in any case
-		time.Sleep(drainTime)
+		nft.AwaitPackets()
 	}
 }
 

@@ -63,6 +63,7 @@ type Namespace struct {
 	verified       [2]verified   // the last verification, indexed by Place
 	intactAt       time.Time     // time of Open, or of the last check that found no drift
 	closed         bool
+	inFlight       ruleset.InFlight
 	names          dnsgate.Names
 	namesCurrent   bool // the DNS name sets in the kernel match names
 	connectedPeers connectedPeers

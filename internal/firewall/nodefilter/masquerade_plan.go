@@ -82,7 +82,10 @@ func transactionsOf(plans []*masqueradePlan) (out [][]nft.Change) {
 	var merged ruleset.Phases
 	addrs := map[string]bool{} // the workload addresses that the merged phases affect
 	flush := func() {
-		out = append(out, joinElements(merged.More), merged.Rules, joinElements(merged.Less))
+		for _, phase := range [][]nft.Change{joinElements(merged.More), merged.Rules, joinElements(merged.Less)} {
+			first, rest := ruleset.AdditionsFirst(phase)
+			out = append(out, first, rest)
+		}
 		merged = ruleset.Phases{}
 		clear(addrs)
 	}
