@@ -31,6 +31,10 @@ type PatchRequest struct {
 	Reworks   []Rework     `json:"reworks,omitempty"`
 	CloseNode []string     `json:"closeNode,omitempty"` // services that get allowNode: false, with rules for the calls of their nodes
 
+	// Refused are services that lose their dormant rules for connections that were allowed and then refused in a review.
+	// A rule is dormant while its end is open or has a wider rule, so no verdict changes.
+	Refused []string `json:"refused,omitempty"`
+
 	// Folder has the files that the patch is for. Their policies replace the active ones, and only they are edited.
 	Folder *Folder `json:"folder,omitempty"`
 	// Kubernetes edits the objects of the Kubernetes API instead of the policies that the nodes store.

@@ -97,7 +97,27 @@ func (a *app) generate(cmd *cobra.Command, g *generateOptions) error {
 	if g.dir == "" {
 		return a.outputGenerated(cmd.Context(), g, service, text)
 	}
-	return a.WriteFolder(g.dir, func() error { return a.outputGenerated(cmd.Context(), g, service, text) })
+	return a.WriteFolder(g.dir, func() error {
+		if err := a.withdrawRefused(cmd.Context(), g.dir); err != nil {
+			return err
+		}
+		return a.outputGenerated(cmd.Context(), g, service, text)
+	})
+}
+
+// withdrawRefused removes the rules for refused calls from a directory, before generated policies put them into effect.
+func (a *app) withdrawRefused(ctx context.Context, dir string) error {
+	review, err := a.RawClient().Review(ctx)
+	if err != nil {
+		return err
+	}
+	p, err := a.Withdrawal(ctx, review.Held, nil, dir)
+	if err != nil || len(p.Edits) == 0 {
+		return err
+	}
+	paths, err := folder.Write(dir, p.Edits)
+	folder.PrintWritten(a.Out, paths)
+	return err
 }
 
 // outputGenerated prints or writes generated policies, and their tests if the options ask for them.

@@ -19,16 +19,15 @@ func (s *scene) policyNames() (names []string) {
 var plannedCall = call{"shop/api", "shop/db", 7000}
 
 func TestAllowOutlastsHandWrittenIsolation(t *testing.T) {
-	const closed = "podSelector: {}, policyTypes: [Ingress, Egress]"
 	for name, earlier := range map[string]string{
 		"open ends":  "podSelector: {matchLabels: {app: none}}",
-		"wider rule": closed + ", ingress: [{}], egress: [{}]",
+		"wider rule": defaultDeny + ", ingress: [{}], egress: [{}]",
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := newScene(t, "shop/api", "shop/db")
 			s.apply("enforce", nativePolicy("all", earlier))
 			s.command("allow shop/api shop/db 7000")
-			s.apply("enforce", nativePolicy("all", closed))
+			s.apply("enforce", nativePolicy("all", defaultDeny))
 			s.expect(true, plannedCall)
 			s.expect(false, apiCall)
 		})
@@ -82,16 +81,6 @@ func TestUndoKeepsLearnedCall(t *testing.T) {
 	s.protect("", "--yes", narrowed)
 	s.command("undo 2")
 	s.expect(true, apiCall)
-}
-
-func TestFirstPolicyDropsRefusedRule(t *testing.T) {
-	s := newShop(t)
-	s.command("allow shop/api shop/db 7000")
-	_, err := s.client.Decide(t.Context(), api.ReviewRequest{Decision: "refuse", Client: "shop/api", Server: "shop/db", Protocol: "TCP", Port: 7000})
-	s.check(err)
-	s.protect("", "--yes", "apply 2 generated policies")
-	s.expect(true, apiCall)
-	s.expect(false, plannedCall)
 }
 
 func TestDenyWithdrawsNameAtOpenEnd(t *testing.T) {

@@ -86,14 +86,21 @@ func (r *run) warnOfIgnored() {
 
 // takeAll is a run that takes the next step of every service, and then offers the optional ones.
 func (r *run) takeAll(ctx context.Context) error {
-	if err := r.prepare(ctx); err != nil {
+	if err := r.review(ctx); err != nil {
 		return err
 	}
-	r.printServices()
-	r.printDenials()
-	if err := r.takeSteps(ctx); err != nil {
+	taken, err := r.withdrawRefused(ctx)
+	if err == nil {
+		err = r.takeNext(ctx)
+	}
+	if len(taken.Steps)+len(taken.Waits) > 0 {
+		taken.Add(r.Report.Plan)
+		r.Report.Plan = taken
+	}
+	if err != nil {
 		return err
 	}
+
 	for _, note := range r.Facts.LateStarts(r.Report.Services) {
 		r.Report.Notef("%s", note)
 	}
@@ -120,20 +127,19 @@ func (r *run) checkAnswers(ctx context.Context) error {
 	return r.CheckPublishedPorts(ctx, &now)
 }
 
-// prepare assesses the services, asks for the decisions that they need, and plans their steps.
-func (r *run) prepare(ctx context.Context) error {
+// review assesses the services, and asks for the decisions that they need.
+func (r *run) review(ctx context.Context) error {
 	if err := r.refresh(ctx); err != nil {
 		return err
 	}
-	decided, err := r.askReviews(ctx)
-	if err != nil {
+	if decided, err := r.askReviews(ctx); err != nil || !decided {
 		return err
 	}
-	if decided {
-		if err := r.refresh(ctx); err != nil {
-			return err
-		}
-	}
+	return r.refresh(ctx)
+}
+
+// takeNext plans the steps of the assessed services, prints their stages, and takes the steps.
+func (r *run) takeNext(ctx context.Context) error {
 	if err := r.Plan(ctx); err != nil {
 		return err
 	}
@@ -141,7 +147,10 @@ func (r *run) prepare(ctx context.Context) error {
 	if r.env.PrintsText() && r.terminal == nil {
 		r.followUps = r.FollowUps(ctx)
 	}
-	return nil
+
+	r.printServices()
+	r.printDenials()
+	return r.takeSteps(ctx)
 }
 
 // takeSteps takes the planned steps, and then offers the optional ones.

@@ -25,6 +25,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/cli/changecmd"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli/policycmd"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli/protect"
+	"github.com/bulkhead-firewall/bulkhead/internal/cli/trafficcmd"
 	"github.com/bulkhead-firewall/bulkhead/internal/node"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/learn/observe"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/nodetest"
@@ -246,7 +247,7 @@ func (s *scene) execute(input string, args []string) (string, error) {
 	root.AddCommand(protect.Command(env), changecmd.Allow(env), changecmd.Deny(env), changecmd.Undo(env), changecmd.Mode(env))
 	policies := &cobra.Command{Use: "policy"}
 	policies.AddCommand(policycmd.Simulate(env), changecmd.PolicyGenerate(env), changecmd.PolicyApply(env))
-	root.AddCommand(policies)
+	root.AddCommand(policies, trafficcmd.Review(env))
 	cli.Namespaced(root, "protect")
 	root.SetArgs(append([]string{"--socket", s.socket}, args...))
 	err := root.ExecuteContext(s.t.Context())

@@ -9,8 +9,6 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
-	"github.com/bulkhead-firewall/bulkhead/internal/model/rollout"
-	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 )
 
@@ -164,64 +162,4 @@ func heldServer(e api.HeldEdge) string {
 		return e.Server + " (" + e.Names[0] + ")"
 	}
 	return e.Server
-}
-
-func (a *app) decide(decision, short string) *cobra.Command {
-	return &cobra.Command{
-		Use:   decision + " CLIENT [SERVER PROTOCOL/PORT]",
-		Short: short,
-		Long: short + ". Name one connection, or only a client to select all of its connections.\n" +
-			`No policy changes; "bulkhead allow" and "bulkhead deny" decide and change the policies in one step.`,
-		Example:           fmt.Sprintf("  bulkhead review %s shop/web shop/db TCP/5432\n  bulkhead review %s shop/web", decision, decision),
-		ValidArgsFunction: a.TwoEnds,
-		Args:              cli.ArgCount("CLIENT, or CLIENT SERVER PROTOCOL/PORT", 1, 3),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			req := api.ReviewRequest{Decision: decision}
-			if len(args) == 3 {
-				p, err := parsePort(args[2])
-				if err == nil && p.PortName != "" {
-					err = fmt.Errorf("port %q: want the port number shown by bulkhead review", args[2])
-				}
-				if err != nil {
-					return cli.Usage(cmd, "%v", err)
-				}
-				if req.Server, err = a.StoredEnd(cmd.Context(), args[1]); err != nil {
-					return err
-				}
-				req.Protocol = p.Protocol
-				req.Port = p.Port
-			}
-
-			var err error
-			if req.Client, err = a.StoredEnd(cmd.Context(), args[0]); err != nil {
-				return err
-			}
-			r, err := a.Client().Decide(cmd.Context(), req)
-			if err != nil {
-				return err
-			}
-			return a.Print(r, func() {
-				for _, e := range r.Held {
-					server := a.Show(heldServer(e)) + " " + cli.PortOf(e.Protocol, e.Port)
-					fmt.Fprintf(a.Out, "%s  %s → %s\n", e.State, quote.Text(a.Show(e.Client)), quote.Text(server))
-					a.printNextStep(e)
-				}
-			})
-		},
-	}
-}
-
-// printNextStep names the step that puts a decision into effect, because a decision changes no policy.
-func (a *app) printNextStep(e api.HeldEdge) {
-	call := rollout.CallOf(e.Edge).Shown(a.ShowService)
-	switch accepted := e.State == "accepted"; {
-	case accepted && e.Rule != "":
-		fmt.Fprintf(a.Out, "  the rule %s still denies it; see: %s\n", quote.Text(e.Rule), command.Explain(call))
-	case accepted && len(e.DeniedBy) > 0:
-		fmt.Fprintf(a.Out, "  policy still denies it; to add the rules: %s\n", rollout.AllowCommand(e, a.ShowService))
-	case accepted:
-		fmt.Fprintln(a.Out, "  no policy has changed; the policies that bulkhead protect generates from now on include it")
-	case len(e.DeniedBy) == 0:
-		fmt.Fprintf(a.Out, "  no policy has changed; to deny it now: %s\n", command.Deny(call))
-	}
 }

@@ -66,7 +66,7 @@ type Builder struct {
 // New returns a Builder with the calls and revisions of a request. Its other intents need evidence, so the caller adds
 // them. Errors are of type *api.Error.
 func New(s Source, r *api.PatchRequest) (*Builder, error) {
-	switch n := len(r.Calls) + len(r.Routes) + len(r.Revisions) + len(r.Reworks) + len(r.CloseNode); {
+	switch n := len(r.Calls) + len(r.Routes) + len(r.Revisions) + len(r.Reworks) + len(r.CloseNode) + len(r.Refused); {
 	case n > maxCalls:
 		return nil, api.Errorf(api.BadRequest, "%d calls, limit %d", n, maxCalls)
 	case r.Deny && (!r.Until.IsZero() || len(r.Accepted)+len(r.Routes) > 0):
@@ -91,6 +91,7 @@ func New(s Source, r *api.PatchRequest) (*Builder, error) {
 		}
 	}
 
+	b.withdrawRefused(r.Refused)
 	for _, service := range r.Accepted {
 		b.keepUpstreams(service)
 	}

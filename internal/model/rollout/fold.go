@@ -3,15 +3,12 @@ package rollout
 import (
 	"cmp"
 	"context"
-	"slices"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
-	"github.com/bulkhead-firewall/bulkhead/internal/rules/reasons"
 )
 
-// fold extends the intent for the first policy of a service to its separate ones. They lose the rules that a review has
-// refused since, and are deleted if the first policy has the others. Files keep them, because the user's tool may delete
-// them too early, or never.
+// fold extends the intent for the first policy of a service to its separate ones, which are deleted if it has all of their
+// rules. Files keep them, because the user's tool may delete them too early, or never.
 func (r *Run) fold(ctx context.Context, intent *api.Rework, service string) {
 	if r.Opts.Out != "" {
 		return
@@ -19,16 +16,6 @@ func (r *Run) fold(ctx context.Context, intent *api.Rework, service string) {
 	for _, p := range r.Facts.revisable(service) {
 		if len(p.Types) == 0 && r.editable(ctx, p.Key()) {
 			intent.Tidy = append(intent.Tidy, api.PolicyName(p.Key()))
-		}
-	}
-
-	for _, x := range r.exposure.Policies {
-		if !slices.Contains(intent.Tidy, x.PolicyName) {
-			continue
-		}
-		x.Parts = slices.DeleteFunc(slices.Clone(x.Parts), func(p api.ExcessPart) bool { return !p.OnlyRefused })
-		if len(x.Parts) > 0 {
-			intent.Remove = append(intent.Remove, api.Removal{PolicyName: x.PolicyName, Permissions: reasons.Keys(permissionsOf(x))})
 		}
 	}
 }

@@ -84,6 +84,16 @@ func (r *Run) PlanPruning(ctx context.Context, now *Facts, isMissing func(namesp
 	return plan, quote.Text(count.List(ordered.Union(ours.causes, foreign.causes), 4)), nil
 }
 
+// Withdrawal returns the step that applies a patch for [api.PatchRequest.Refused].
+func (r *Run) Withdrawal(ctx context.Context, p api.Patch) (*Step, error) {
+	step := &Step{Action: Prune, State: Planned, Effect: p.Effect, expects: new(pruning).expects}
+	for _, c := range p.Calls {
+		step.Removes = append(step.Removes, fmt.Sprintf("%s → %s %s: refused",
+			r.Facts.Words.End(c.Client), r.Facts.Words.End(c.Server), portOf(c.Protocol, c.Port)))
+	}
+	return step, r.setEdits(ctx, step, editedAll(p.Edits))
+}
+
 // PruneCommand returns the command that plans the same steps as [Run.PlanPruning].
 func (r *Run) PruneCommand() command.Command {
 	c := r.Opts.Scope.Flag("--prune")

@@ -8,10 +8,7 @@ import (
 
 	"k8s.io/apimachinery/pkg/util/intstr"
 
-	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/portset"
-	"github.com/bulkhead-firewall/bulkhead/internal/rules/policytext"
-	"github.com/bulkhead-firewall/bulkhead/internal/rules/reasons"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -63,37 +60,6 @@ func (w *Writer) Deny(calls ...Call) error {
 			}
 		}
 		return nil
-	})
-}
-
-// Withdraw removes the rules that [Writer.Allow] has written for calls that cannot be denied yet. Those would keep the
-// calls open once their ends are isolated or narrowed.
-func (w *Writer) Withdraw(calls ...Call) error {
-	return w.each(calls, func(_ Call, sides []*side) error {
-		for _, s := range sides {
-			s.stopping = true
-			resolved := w.resolves(s)
-			for _, p := range w.about(s) {
-				if w.hasAccepted(s, p) {
-					w.remove(s, p, policy.ActionAllow)
-				}
-			}
-			if resolved {
-				if err := w.keepLookup(s); err != nil {
-					return err
-				}
-			}
-		}
-		return nil
-	})
-}
-
-// hasAccepted reports whether a policy has a rule for exactly a side because a user allowed that.
-func (w *Writer) hasAccepted(s *side, p *policy.Policy) bool {
-	table := reasons.Of(p)
-	return slices.ContainsFunc(policytext.Parts(p.Rules(s.direction)...), func(part policy.Rule) bool {
-		x := reasons.Split(s.direction, part)[0]
-		return table.Permission(s.direction, x.Peer, x.Port).Basis == api.BasisAccepted && w.matchesOnly(s, p, part)
 	})
 }
 

@@ -78,6 +78,11 @@ func (d draft) with(p policy.Policy) (draft, error) {
 	if policytext.IsSeparate(&p) && policytext.Pointless(&p) {
 		return d.withVersion(&version{key: p.Key()}), nil
 	}
+	return d.withPolicy(p)
+}
+
+// withPolicy is like with, but never deletes the policy.
+func (d draft) withPolicy(p policy.Policy) (draft, error) {
 	if _, err := policy.Marshal(p); err != nil {
 		return d, err
 	}
