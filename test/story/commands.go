@@ -33,6 +33,10 @@ var commands = []*action{
 		x := g.callThat(no)
 		return g.only(!g.team && isService(x.client) && isService(x.server), "allow-unused "+x.String(), g.finish(g.project()))
 	}},
+	{name: "refuse-unused", args: "CLIENT SERVER", weight: 3, take: (*player).refuseUnused, draw: func(g *generator) []string {
+		x := g.callThat(yes)
+		return g.only(!g.team && isService(x.client) && isService(x.server), "refuse-unused "+x.client+" "+x.server)
+	}},
 	// Allow a call in the files, and deny it before they are applied.
 	{name: "draft", args: "CLIENT SERVER PORT", weight: 3, take: (*player).draft, draw: func(g *generator) []string {
 		if !g.folder || g.kubernetes {
