@@ -75,12 +75,16 @@ type Probe struct {
 	Last     time.Time `json:"last"`
 }
 
+// DecisionDraft, as the decision of a [ReviewRequest], reports that files allow its Edges, which the active policies deny.
+// Those that a review has refused after an acceptance are accepted again once the files are applied.
+const DecisionDraft = "draft"
+
 // ReviewRequest accepts or refuses one held edge. If Server is empty, it applies to all held edges of the service in Client.
 type ReviewRequest struct {
 	// Edges are decided instead of Client, even if they await no decision; see [Patch].
 	Edges *[]Connection `json:"edges,omitempty"` // a pointer keeps the request comparable
 
-	Decision string `json:"decision"` // accept, refuse or withdraw
+	Decision string `json:"decision"` // accept, refuse, draft or withdraw
 	Client   string `json:"client"`
 	Server   string `json:"server,omitempty"`
 	Protocol string `json:"protocol,omitempty"`

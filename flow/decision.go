@@ -33,8 +33,12 @@ func (d Decision) Modified() time.Time {
 
 // Replacing returns d as the successor of another decision.
 func (d Decision) Replacing(earlier Decision) Decision {
-	switch {
-	case d.Change == "" || (earlier.At.IsZero() && earlier.Earlier == nil):
+	switch isReview := d.Change == ""; {
+	case isReview && !d.Accepted && earlier.Accepted: // no undo restores it, but its rules may have to be removed
+		d.Earlier = earlier.newest(1)
+	case isReview && !d.Accepted && earlier.Change == "" && !earlier.At.IsZero(): // the refusal is repeated
+		d.Earlier = earlier.Earlier
+	case isReview || (earlier.At.IsZero() && earlier.Earlier == nil):
 	case d.Change == earlier.Change: // one change decides an edge once
 		d.Earlier = earlier.Earlier
 	default:

@@ -107,25 +107,29 @@ func (a *app) writePatch(ctx context.Context, d *decision, o *outcome) (err erro
 		return err
 	}
 
-	if !d.intent.Deny {
-		live := d.intent
-		live.Folder = nil
-		if p, err := a.Patch(ctx, live); err != nil || len(p.Effect.Changes)+len(p.Obstacles) > 0 {
-			return err
-		}
-	}
-
 	// An alert stays open until the files are applied.
 	r := api.ReviewRequest{Decision: "accept", Edges: &o.Edges}
 	if d.intent.Deny {
 		r.Decision, r.Unapplied = "refuse", len(o.Edits) > 0 && len(o.Obstacles) == 0
+	} else {
+		live := d.intent
+		live.Folder = nil
+		p, err := a.Patch(ctx, live)
+		if err != nil {
+			return err
+		}
+		if len(p.Effect.Changes)+len(p.Obstacles) > 0 {
+			r.Decision = api.DecisionDraft
+		}
 	}
+
 	ctx = context.WithoutCancel(ctx)                                                            // the files are written
 	if _, err = a.RawClient().Decide(ctx, r); r.Unapplied && api.HasCode(err, api.BadRequest) { // the daemon is older
 		r.Unapplied = false
 		_, err = a.RawClient().Decide(ctx, r)
 	}
-	if err == nil || api.HasCode(err, api.NotFound) || api.HasCode(err, api.Denied) { // a reader may write files
+	lacksDrafts := r.Decision == api.DecisionDraft && api.HasCode(err, api.BadRequest)               // the daemon is older
+	if err == nil || lacksDrafts || api.HasCode(err, api.NotFound) || api.HasCode(err, api.Denied) { // a reader may write files
 		return nil
 	}
 	return fmt.Errorf("the files are written, but the decision is not recorded: %w", err)

@@ -15,8 +15,7 @@ const (
 
 // refuseByAPI records only the decision, as a client of the API does.
 func (s *scene) refuseByAPI(c call) {
-	edges := []api.Connection{{Client: c.client, Server: c.server, Protocol: "TCP", Port: c.port}}
-	_, err := s.client.Decide(s.t.Context(), api.ReviewRequest{Decision: "refuse", Edges: &edges})
+	_, err := s.client.Decide(s.t.Context(), api.ReviewRequest{Decision: "refuse", Client: c.client, Server: c.server, Protocol: "TCP", Port: c.port})
 	s.check(err)
 }
 
@@ -50,7 +49,7 @@ func TestRefusedRuleNeverTakesEffect(t *testing.T) {
 		runs   []string
 	}{
 		"first policies": {"", []string{"--yes", "--yes"}},
-		"narrowing":      {sameNamespace, []string{narrowShared, "--yes"}},
+		"narrowing":      {networkPolicy("same-namespace", "podSelector: {}, ingress: [{from: [{podSelector: {}}]}]"), []string{narrowShared, "--yes"}},
 		"closing":        {"", []string{"--yes", "--yes --close"}},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -59,6 +58,7 @@ func TestRefusedRuleNeverTakesEffect(t *testing.T) {
 				s.apply("enforce", c.policy)
 			}
 			s.command(allowPlanned)
+			s.refuseByAPI(plannedCall)
 			s.refuseByAPI(plannedCall)
 
 			before := s.policyNames()
@@ -97,5 +97,50 @@ func TestRefusedRuleLeavesFolder(t *testing.T) {
 				}
 			})
 		}
+	}
+}
+
+func TestOtherDecisionsOutlastRefusal(t *testing.T) {
+	const allowWorld, refuseWorld = "allow world shop/db 7000", "review refuse world shop/db TCP/7000"
+	office, stranger := call{"198.51.100.7", "shop/db", 7000}, call{"203.0.113.9", "shop/db", 7000}
+	for name, c := range map[string]struct {
+		commands []string
+		stays    call
+	}{
+		"allowed again":     {[]string{allowPlanned, refusePlanned, allowPlanned}, plannedCall},
+		"allowed for a day": {[]string{allowPlanned, refusePlanned, allowPlanned + " --for 24h"}, plannedCall},
+		"a later network":   {[]string{refuseWorld, "allow 198.51.100.0/24 shop/db 7000"}, office},
+		"an earlier host":   {[]string{"allow 198.51.100.7 shop/db 7000", allowWorld, refuseWorld}, office},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newShop(t)
+			s.dial(office)
+			s.dial(stranger)
+			edges := []api.Connection{{Client: "world", Server: "shop/db", Protocol: "TCP", Port: 7000}}
+			_, err := s.client.Decide(t.Context(), api.ReviewRequest{Decision: "refuse", Edges: &edges})
+			s.check(err)
+
+			for _, line := range c.commands {
+				s.command(line)
+			}
+			s.protect("", "--dry-run", "!: refused")
+
+			s.apply("enforce", nativePolicy("all", defaultDeny))
+			s.expect(true, c.stays)
+			s.expect(false, stranger)
+		})
+	}
+}
+
+func TestAllowInFolderOutranksEarlierRefusal(t *testing.T) {
+	s, dir := newShop(t), t.TempDir()
+	s.command(allowPlanned)
+	s.command(refusePlanned)
+	s.apply("enforce", nativePolicy("db", selectsDB+", ingress: ["+fromClients+"]"))
+	s.inFolder(dir, allowPlanned)
+	for range 2 {
+		s.protect("", "--yes --out "+dir, "!: refused")
+		s.sync(dir)
+		s.expect(true, plannedCall)
 	}
 }

@@ -9,7 +9,15 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// withdrawRefused removes the dormant rules that some services have for refused edges. Such a rule only stands for an
+// Retracted reports whether the last word on an edge is a review that has refused it after it was accepted. Unlike "deny",
+// that leaves its rules behind. The rules for any other refused edge were written later, and outrank the refusal.
+func Retracted(e *flow.Edge) bool {
+	d := e.Decision
+	allowedAgain := d.Unapplied != nil && d.Unapplied.Accepted
+	return e.Refused() && d.Change == "" && d.Earlier != nil && d.Earlier.Accepted && !allowedAgain
+}
+
+// withdrawRefused removes the dormant rules that some services have for retracted edges. Such a rule only stands for an
 // acceptance, and must not take effect after that was reversed.
 func (b *Builder) withdrawRefused(services []string) {
 	inFolder := b.request.Folder != nil
@@ -21,7 +29,7 @@ func (b *Builder) withdrawRefused(services []string) {
 
 	for i := range b.source.Edges {
 		e := &b.source.Edges[i]
-		if !e.Refused() {
+		if !Retracted(e) {
 			continue
 		}
 		var ends []policy.Direction
@@ -35,7 +43,7 @@ func (b *Builder) withdrawRefused(services []string) {
 			continue
 		}
 
-		for _, c := range b.spellings(e) {
+		for _, c := range b.callsNaming(e) {
 			c.Only = ends
 			if name := NameOf(e.Key); b.Writer.WithdrawDormant(c, keep) && !slices.Contains(b.Patch.Calls, name) {
 				b.Patch.Calls = append(b.Patch.Calls, name)
@@ -44,12 +52,12 @@ func (b *Builder) withdrawRefused(services []string) {
 	}
 }
 
-// spellings returns the calls by which a user may have allowed an edge: its recorded peers, or the whole world.
-func (b *Builder) spellings(e *flow.Edge) []permit.Call {
-	calls := callsOfEdge(b.source.State.View, e)
-	if e.Client == (flow.End{}) || e.Server == (flow.End{}) {
-		whole, _ := b.resolve(api.Call{Connection: NameOf(e.Key)}) // the service may be gone
-		calls = append(calls, whole...)
+// callsNaming returns the calls whose acceptance is recorded on an edge. A rule for one outside host accepts no edge of the
+// whole world.
+func (b *Builder) callsNaming(e *flow.Edge) []permit.Call {
+	if e.Client != (flow.End{}) && e.Server != (flow.End{}) {
+		return callsOfEdge(b.source.State.View, e)
 	}
+	calls, _ := b.resolve(api.Call{Connection: NameOf(e.Key)}) // the service may be gone
 	return calls
 }

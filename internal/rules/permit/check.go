@@ -243,13 +243,21 @@ func (w *Writer) matchesOnly(s *side, p *policy.Policy, rule policy.Rule) (found
 
 // remove takes the permissions or denials that concern only a side out of a policy, if that changes nothing else.
 func (w *Writer) remove(s *side, p *policy.Policy, action policy.Action) {
+	w.removeSelected(s, p, action, w.matchesOnly)
+}
+
+// ruleFilter selects rules of a policy, each with one peer and one port, by their relation to a side.
+type ruleFilter func(*side, *policy.Policy, policy.Rule) bool
+
+// removeSelected is like remove, for the rules that a filter selects.
+func (w *Writer) removeSelected(s *side, p *policy.Policy, action policy.Action, selects ruleFilter) {
 	if !w.mayEdit(p) || !w.selectsOnly(p, s.subject) {
 		return
 	}
 
 	next := withComments(p)
 	policytext.SetRules(&next, s.direction, policytext.Without(next.Rules(s.direction), func(part policy.Rule) bool {
-		return part.Action == action && w.matchesOnly(s, p, part)
+		return part.Action == action && selects(s, p, part)
 	}))
 	if !policytext.SameRules(p, &next) {
 		reasons.Of(p).Annotate(&next)

@@ -16,7 +16,7 @@ func (w *Writer) Withdraw(calls ...Call) error {
 	return w.each(calls, func(_ Call, sides []*side) error {
 		for _, s := range sides {
 			s.stopping = true
-			if err := w.withdraw(s, w.withAccepted(s)); err != nil {
+			if err := w.withdraw(s, w.withAccepted(s, w.matchesOnly), w.matchesOnly); err != nil {
 				return err
 			}
 		}
@@ -39,14 +39,14 @@ func (w *Writer) WithdrawDormant(c Call, keep func(policy.Key) bool) (removed bo
 }
 
 func (w *Writer) withdrawDormant(s *side, keep func(policy.Key) bool) error {
-	from := w.withAccepted(s)
+	from := w.withAccepted(s, w.isLastingRuleOf)
 	if len(from) == 0 {
 		return errNotDormant
 	}
-	if err := w.withdraw(s, from); err != nil {
+	if err := w.withdraw(s, from, w.isLastingRuleOf); err != nil {
 		return err
 	}
-	if _, denying := w.rulings(s, w.setOf(s)); len(denying) > 0 || len(w.withAccepted(s)) == len(from) {
+	if _, denying := w.rulings(s, w.setOf(s)); len(denying) > 0 || len(w.withAccepted(s, w.isLastingRuleOf)) == len(from) {
 		return errNotDormant
 	}
 
@@ -66,11 +66,22 @@ func (w *Writer) withdrawDormant(s *side, keep func(policy.Key) bool) error {
 	return nil
 }
 
-// withdraw takes the permissions for exactly a side out of some policies.
-func (w *Writer) withdraw(s *side, from []*policy.Policy) error {
+// isLastingRuleOf reports whether a rule matches all of a side and nothing else, and does not expire. Narrower and temporary
+// rules are decisions of their own.
+func (w *Writer) isLastingRuleOf(s *side, p *policy.Policy, rule policy.Rule) bool {
+	if !rule.Expires.IsZero() || !w.matchesOnly(s, p, rule) {
+		return false
+	}
+	alone, _ := onlyAllowing(*p, s.direction, rule) // matchesOnly has built it
+	_, denying := w.rulings(s, alone)
+	return len(denying) == 0
+}
+
+// withdraw takes the selected permissions for a side out of some policies.
+func (w *Writer) withdraw(s *side, from []*policy.Policy, selects ruleFilter) error {
 	resolved := w.resolves(s)
 	for _, p := range from {
-		w.remove(s, p, policy.ActionAllow)
+		w.removeSelected(s, p, policy.ActionAllow, selects)
 	}
 	if resolved {
 		return w.keepLookup(s)
@@ -78,13 +89,13 @@ func (w *Writer) withdraw(s *side, from []*policy.Policy) error {
 	return nil
 }
 
-// withAccepted returns the policies that have a rule for exactly a side because a user allowed that.
-func (w *Writer) withAccepted(s *side) (out []*policy.Policy) {
+// withAccepted returns the policies that have a selected rule for a side because a user allowed that.
+func (w *Writer) withAccepted(s *side, selects ruleFilter) (out []*policy.Policy) {
 	for _, p := range w.about(s) {
 		table := reasons.Of(p)
 		if slices.ContainsFunc(policytext.Parts(p.Rules(s.direction)...), func(part policy.Rule) bool {
 			x := reasons.Split(s.direction, part)[0]
-			return table.Permission(s.direction, x.Peer, x.Port).Basis == api.BasisAccepted && w.matchesOnly(s, p, part)
+			return table.Permission(s.direction, x.Peer, x.Port).Basis == api.BasisAccepted && selects(s, p, part)
 		}) {
 			out = append(out, p)
 		}

@@ -203,6 +203,9 @@ func (ob *Observer) Decide(ctx context.Context, r api.ReviewRequest) (api.Review
 	if r.Decision == api.DecisionWithdraw {
 		return api.Review{Held: []api.HeldEdge{}}, ob.objectsReverted(ctx, r.Change)
 	}
+	if r.Decision == api.DecisionDraft && r.Edges != nil {
+		return api.Review{Held: []api.HeldEdge{}}, ob.draftAcceptance(ctx, *r.Edges)
+	}
 	if r.Decision != "accept" && r.Decision != "refuse" {
 		return api.Review{}, api.Errorf(api.BadRequest, "decision %q: want accept or refuse", r.Decision)
 	}
@@ -257,11 +260,32 @@ func (ob *Observer) Decide(ctx context.Context, r api.ReviewRequest) (api.Review
 		ob.hooks.Decided(client)
 	}
 	ob.audit.Record(ctx, "review", changes...)
-	stored := ob.storeLearned()
-	if !stored {
-		return out, api.Errorf(api.Internal, "the decision is active but not stored yet; see bulkhead status")
+	return out, ob.storeDecisions()
+}
+
+func (ob *Observer) storeDecisions() error {
+	if stored := ob.storeLearned(); !stored {
+		return api.Errorf(api.Internal, "the decision is active but not stored yet; see bulkhead status")
 	}
-	return out, nil
+	return nil
+}
+
+// draftAcceptance notes on retracted edges that files allow them again, so that their new rules are not withdrawn.
+func (ob *Observer) draftAcceptance(ctx context.Context, names []api.Connection) error {
+	draft := ob.decision(ctx, true, 0)
+	draft.Change = changeOfFiles
+	noted := false
+	for _, e := range ob.Evidence(ctx).named(names, false) {
+		if patch.Retracted(&e) {
+			e.Decision.Unapplied = &draft
+			noted = ob.recordDecision(e.Key, e.Decision) || noted
+		}
+	}
+	if !noted {
+		return nil
+	}
+	ob.ReviewNow()
+	return ob.storeDecisions()
 }
 
 // changeOfFiles stands for the change of a decision whose patch was written to files, and therefore has no number.
