@@ -1,6 +1,7 @@
 package flow
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
@@ -19,6 +20,8 @@ type Decision struct {
 	Earlier   *Decision `json:"earlier,omitempty"`  // applies again after that undo or, if At is zero, when its rule returns; immutable
 	Withdrawn time.Time `json:"withdrawn,omitzero"` // when another decision on the edge was last withdrawn
 
+	RemovedBy string `json:"removedBy,omitempty"` // the change that removed the rules of Earlier; its undo withdraws this refusal
+
 	Unapplied *Decision `json:"unapplied,omitempty"` // was written to files, and applies once the active policies agree; immutable
 }
 
@@ -34,10 +37,10 @@ func (d Decision) Modified() time.Time {
 // Replacing returns d as the successor of another decision.
 func (d Decision) Replacing(earlier Decision) Decision {
 	switch isReview := d.Change == ""; {
-	case isReview && !d.Accepted && earlier.Accepted: // no undo restores it, but its rules may have to be removed
+	case isReview && !d.Accepted && earlier.Accepted: // its rules may have to be removed
 		d.Earlier = earlier.newest(1)
 	case isReview && !d.Accepted && earlier.Change == "" && !earlier.At.IsZero(): // the refusal is repeated
-		d.Earlier = earlier.Earlier
+		d.Earlier, d.RemovedBy = earlier.Earlier, earlier.RemovedBy
 	case isReview || (earlier.At.IsZero() && earlier.Earlier == nil):
 	case d.Change == earlier.Change: // one change decides an edge once
 		d.Earlier = earlier.Earlier
@@ -61,7 +64,7 @@ func (d *Decision) newest(n int) *Decision {
 // Without returns the decision that would apply had a change never been made, and whether that change decided the edge.
 func (d Decision) Without(change string, now time.Time) (out Decision, found bool) {
 	switch {
-	case d.Change == change && d.Earlier != nil:
+	case cmp.Or(d.RemovedBy, d.Change) == change && d.Earlier != nil:
 		out, _ = d.Earlier.Without(change, now) // stored chains may have the same change twice
 		found = true
 	case d.Change == change:

@@ -27,7 +27,7 @@ func (p *player) refuseUnused(args []string) {
 	}
 	refuse := strings.Fields("review refuse " + x.String())
 	t := p.change("review refuse", func(*turn) { p.noteCommand(refuse, p.execute(refuse...)) })
-	p.history, p.generations = nil, nil // it prints no number for its change
+	p.history, p.generations = nil, nil // its JSON has no number for its change
 
 	project, _, _ := strings.Cut(x.server, "/")
 	p.finish([]string{project, "narrow"})

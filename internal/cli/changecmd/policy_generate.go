@@ -2,6 +2,7 @@ package changecmd
 
 import (
 	"context"
+	"fmt"
 	"maps"
 	"strings"
 
@@ -11,6 +12,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
 	"github.com/bulkhead-firewall/bulkhead/internal/policytools/folder"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/proposal"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 )
 
@@ -94,26 +96,45 @@ func (a *app) generate(cmd *cobra.Command, g *generateOptions) error {
 	if err != nil {
 		return err
 	}
-	if g.dir == "" {
-		return a.outputGenerated(cmd.Context(), g, service, text)
-	}
-	return a.WriteFolder(g.dir, func() error {
+
+	output := func() error {
 		if err := a.withdrawRefused(cmd.Context(), g.dir); err != nil {
 			return err
 		}
 		return a.outputGenerated(cmd.Context(), g, service, text)
-	})
+	}
+	if g.dir == "" {
+		return output()
+	}
+	return a.WriteFolder(g.dir, output)
 }
 
 // withdrawRefused removes the rules for refused calls from a directory, before generated policies put them into effect.
+// Without one, it warns of those in the active policies.
 func (a *app) withdrawRefused(ctx context.Context, dir string) error {
 	review, err := a.RawClient().Review(ctx)
+	if api.HasCode(err, api.NotFound) || api.HasCode(err, api.Denied) { // generating does not require this route
+		return nil
+	}
 	if err != nil {
 		return err
 	}
 	p, err := a.Withdrawal(ctx, review.Held, nil, dir)
 	if err != nil || len(p.Edits) == 0 {
 		return err
+	}
+
+	for _, c := range p.Calls {
+		call := command.Call{Client: c.Client, Server: c.Server, Protocol: c.Protocol, Port: c.Port}.Shown(a.ShowService)
+		if dir == "" {
+			a.Warn("an active policy would still allow a call that you refused; to remove it: %s", command.Deny(call))
+		} else {
+			fmt.Fprintf(a.Out, "removing the rules for %s → %s %s, which you refused\n",
+				quote.Text(call.Client), quote.Text(call.Server), cli.PortOf(c.Protocol, c.Port))
+		}
+	}
+	if dir == "" {
+		return nil
 	}
 	paths, err := folder.Write(dir, p.Edits)
 	folder.PrintWritten(a.Out, paths)

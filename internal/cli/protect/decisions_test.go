@@ -145,3 +145,11 @@ func TestAnswerBesideNarrowingPrecedesEnforcement(t *testing.T) {
 	s.protect("", "--yes", finished)
 	s.expect(false, call{"shop/db", "192.0.2.5", 22})
 }
+
+func TestFirstPolicyIsNotCalledClosedBesideSeparateOne(t *testing.T) {
+	const claim = "closed: ingress of shop/api"
+	s := newShop(t)
+	s.protect("", "--dry-run", claim)
+	s.command("allow 198.51.100.21 shop/api 80")
+	s.protect("", "--dry-run", "!"+claim)
+}

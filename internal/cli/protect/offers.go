@@ -43,7 +43,8 @@ func (r *run) makeOffers(ctx context.Context) error {
 		r.Report.Add(plan.Optional())
 		if r.terminal == nil && len(steps) > 0 {
 			note := terminal.Textf("%s; to see the step: %s", summary, terminal.Verbatim(r.offerCommand(action)))
-			if action == rollout.Routes { // a denied route is an outage
+			endsRefused := slices.ContainsFunc(steps, func(s *rollout.Step) bool { return s.EndsRefused })
+			if action == rollout.Routes || endsRefused { // an outage, or an opening
 				r.Report.Notef("%s", note)
 			} else {
 				r.Report.Remark(nil, note)

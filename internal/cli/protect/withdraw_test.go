@@ -2,6 +2,7 @@ package protect_test
 
 import (
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
@@ -108,6 +109,7 @@ func TestOtherDecisionsOutlastRefusal(t *testing.T) {
 		stays    call
 	}{
 		"allowed again":     {[]string{allowPlanned, refusePlanned, allowPlanned}, plannedCall},
+		"undone":            {[]string{allowPlanned, refusePlanned, refusePlanned, "undo --yes"}, plannedCall},
 		"allowed for a day": {[]string{allowPlanned, refusePlanned, allowPlanned + " --for 24h"}, plannedCall},
 		"a later network":   {[]string{refuseWorld, "allow 198.51.100.0/24 shop/db 7000"}, office},
 		"an earlier host":   {[]string{"allow 198.51.100.7 shop/db 7000", allowWorld, refuseWorld}, office},
@@ -143,4 +145,21 @@ func TestAllowInFolderOutranksEarlierRefusal(t *testing.T) {
 		s.sync(dir)
 		s.expect(true, plannedCall)
 	}
+}
+
+func TestRuleThatReturnsFromFolderIsNamed(t *testing.T) {
+	s, dir := newShop(t), t.TempDir()
+	s.inFolder(dir, allowPlanned)
+	s.sync(dir)
+	s.command(refusePlanned)
+	s.sync(dir)
+	const remedy = "deny shop/api shop/db TCP/7000"
+	if out, err := s.execute("", []string{"policy", "generate"}); err != nil || !strings.Contains(out, remedy) {
+		t.Errorf("got error %v, want a warning with %q in:\n%s", err, remedy, out)
+	}
+
+	s.protect("", "--yes")
+	s.protect("", "--yes", finished)
+	s.sync(dir)
+	s.inFolder(dir, "protect -n shop --yes", "TCP/7000 was denied in review")
 }

@@ -71,7 +71,10 @@ func keepServices(r *api.Review, selected cli.ServiceFilter) {
 func (a *app) printReview(r api.Review) {
 	undecided := 0
 	for _, e := range r.Held {
-		fmt.Fprintf(a.Out, "%s  x%d, first %s ago", a.heldEdgeText(e), e.Count, cli.Age(e.First))
+		fmt.Fprintf(a.Out, "%s  x%d", a.heldEdgeText(e), e.Count)
+		if !e.First.IsZero() { // a call can be decided before it is made
+			fmt.Fprintf(a.Out, ", first %s ago", cli.Age(e.First))
+		}
 		if len(e.Clients) > 0 {
 			fmt.Fprintf(a.Out, ", by %s", quote.Text(a.ShowWorkload(e.Clients[0], e.Client)))
 		}

@@ -45,19 +45,20 @@ func (a *app) decide(decision, short string) *cobra.Command {
 				return err
 			}
 			r, err := a.Client().Decide(cmd.Context(), req)
+			if api.HasCode(err, api.NotFound) && len(args) == 3 {
+				return fmt.Errorf("%w\nto decide any other call: bulkhead allow|deny CLIENT SERVER PROTOCOL/PORT", err)
+			}
 			if err != nil {
 				return err
 			}
-			edits := a.withdraw(cmd.Context(), r.Held)
+			edits, undo := a.withdraw(cmd.Context(), req, r.Held)
 			return a.Print(r, func() {
 				for _, e := range r.Held {
 					server := a.Show(heldServer(e)) + " " + cli.PortOf(e.Protocol, e.Port)
 					fmt.Fprintf(a.Out, "%s  %s → %s\n", e.State, quote.Text(a.Show(e.Client)), quote.Text(server))
 					a.printNextStep(e, len(edits) > 0)
 				}
-				for _, e := range edits {
-					fmt.Fprintf(a.Out, "removed a rule that had no effect yet from %s\n", quote.Text(policy.Key(e.PolicyName).String()))
-				}
+				a.printWithdrawn(edits, undo)
 			})
 		},
 	}
@@ -80,15 +81,38 @@ func (a *app) printNextStep(e api.HeldEdge, edited bool) {
 	}
 }
 
-// withdraw removes the dormant rules of refused edges, and returns its edits. The decision stands if that fails.
-func (a *app) withdraw(ctx context.Context, edges []api.HeldEdge) []api.PolicyText {
+// withdraw removes the dormant rules of the edges that a request has refused. The decision stands if that fails.
+func (a *app) withdraw(ctx context.Context, req api.ReviewRequest, edges []api.HeldEdge) (edits []api.PolicyText, undo string) {
+	if req.Server == "" { // it has selected only edges that were never accepted
+		return nil, ""
+	}
+
+	var result api.ApplyResult
 	p, err := a.Withdrawal(ctx, edges, nil, "")
 	if err == nil && len(p.Edits) > 0 {
-		_, err = a.Apply(ctx, api.ApplyRequest{Edits: p.Edits, Message: "bulkhead review refuse"})
+		result, err = a.Apply(ctx, api.ApplyRequest{Edits: p.Edits, Message: "bulkhead review refuse"})
 	}
 	if err != nil {
 		a.Warn(`any rules from "bulkhead allow" stay until "bulkhead protect" removes them: %s`, quote.Text(err.Error()))
-		return nil
+		return nil, ""
 	}
-	return p.Edits
+
+	if req.Change = result.Change; req.Change != 0 {
+		if _, err := a.Client().Decide(context.WithoutCancel(ctx), req); err != nil {
+			a.Warn("an undo would restore the rules, but keep the refusal: %s", quote.Text(err.Error()))
+		}
+	}
+	return p.Edits, a.Suggest(result.Undo)
+}
+
+func (a *app) printWithdrawn(edits []api.PolicyText, undo string) {
+	for _, e := range edits {
+		fmt.Fprintf(a.Out, "removed a rule that had no effect yet from %s\n", quote.Text(policy.Key(e.PolicyName).String()))
+	}
+	if len(edits) > 0 {
+		a.Stdout().Prose(`if you keep these policies in a folder, run "bulkhead deny" with --out too, or applying it restores the rules`)
+	}
+	if undo != "" {
+		fmt.Fprintf(a.Out, "undo: %s\n", undo)
+	}
 }

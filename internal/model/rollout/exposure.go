@@ -93,7 +93,14 @@ func (r *Run) noteRefused(ctx context.Context, key policy.Key, c api.Connection)
 // grantsNothing reports whether no active rule allows a service more than its implicit permissions in a direction.
 func (r *Run) grantsNothing(service string, d policy.Direction) bool {
 	x := r.exposures[service]
-	return x != nil && len(exposure.Side(x, d).Rules) == 0
+	if x == nil || len(exposure.Side(x, d).Rules) > 0 {
+		return false
+	}
+
+	// The exposure of an open direction lists no rules, but they apply once it is isolated.
+	allows := func(rule policy.Rule) bool { return rule.Action == policy.ActionAllow }
+	hasRules := func(p ActivePolicy) bool { return slices.ContainsFunc(p.parsed.Rules(d), allows) }
+	return exposure.Side(x, d).Isolated || !slices.ContainsFunc(r.Facts.revisable(service), hasRules)
 }
 
 // withoutFalseClaims removes the directions that a generated policy would close if it were the only one.

@@ -120,6 +120,7 @@ func (n *pruning) add(now *Facts, p ActivePolicy, excess api.PolicyExcess, orpha
 	for _, part := range excess.Parts {
 		why := "refused"
 		if part.OnlyRefused {
+			n.step.EndsRefused = true
 			c := part.Refused[0]
 			n.causes = append(n.causes, fmt.Sprintf("%s → %s %s was denied in review, but policy still allows it",
 				now.Words.End(c.Client), now.Words.End(c.Server), portOf(c.Protocol, c.Port)))

@@ -149,6 +149,8 @@ type Step struct {
 
 	Consequences []api.Consequence `json:"consequences,omitempty"` // each is intended or accepted
 
+	EndsRefused bool `json:"-"` // it removes the permission of a call that the user has refused
+
 	Change  Change           `json:"-"`
 	Shadows []api.PolicyName `json:"-"` // to delete with it
 

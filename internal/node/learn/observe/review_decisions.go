@@ -232,6 +232,11 @@ func (ob *Observer) Decide(ctx context.Context, r api.ReviewRequest) (api.Review
 			next = e.Decision
 			next.Unapplied = &decision
 		}
+		// "review refuse" repeats its request with the change that has removed the rules.
+		if r.Edges == nil && r.Change != 0 && !decision.Accepted && patch.Retracted(&e) {
+			next = e.Decision
+			next.At, next.RemovedBy = decision.At, decision.Change
+		}
 		recorded := ob.recordDecision(e.Key, next)
 		if !recorded {
 			return out, api.Errorf(api.Internal, "%s: the graph is full; the decision was not recorded", e.Key)
