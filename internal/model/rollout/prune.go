@@ -22,6 +22,7 @@ import (
 type pruning struct {
 	intent  api.Rework
 	step    Step
+	show    func(end string) string
 	causes  []string
 	missing []string // the namespaces that its permissions name, and that do not exist
 
@@ -46,7 +47,7 @@ func (r *Run) PlanPruning(ctx context.Context, now *Facts, isMissing func(namesp
 		measured[policy.Key(x.PolicyName)] = x
 	}
 
-	var ours, foreign pruning
+	ours, foreign := pruning{show: r.Facts.Words.End}, pruning{show: r.Facts.Words.End}
 	for _, p := range now.Policies {
 		if !r.mayPrune(p) {
 			continue
@@ -123,7 +124,7 @@ func (n *pruning) add(now *Facts, p ActivePolicy, excess api.PolicyExcess, orpha
 			n.step.EndsRefused = true
 			c := part.Refused[0]
 			n.causes = append(n.causes, fmt.Sprintf("%s → %s %s was denied in review, but policy still allows it",
-				now.Words.End(c.Client), now.Words.End(c.Server), portOf(c.Protocol, c.Port)))
+				n.show(c.Client), n.show(c.Server), portOf(c.Protocol, c.Port)))
 		} else {
 			n.idleSince = ordered.Later(n.idleSince, *part.UnusedSince)
 			why = "unused since " + part.UnusedSince.Local().Format(time.DateTime)
