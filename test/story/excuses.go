@@ -165,7 +165,7 @@ func (p *player) excuseProtect(c *command, mayHaveChanged func(call) bool) {
 	for _, q := range p.asked {
 		s := p.named(q.Service, "")
 		for _, choice := range q.Choices {
-			if !slices.ContainsFunc(p.spellingsOf(q), func(id string) bool { return slices.Contains(c.flags["--answer"], id+"="+choice.Name) }) {
+			if !slices.ContainsFunc(p.spellingsOf(q, c.project()), func(id string) bool { return slices.Contains(c.flags["--answer"], id+"="+choice.Name) }) {
 				continue
 			}
 			isTakenBack := func(x call, allowed answer) bool {

@@ -91,15 +91,15 @@ func (c *command) warnsOfSwitch() bool {
 func (k *checker) answersAreTaken(t *turn, c *command) {
 	for _, given := range c.flags["--answer"] {
 		id, _, _ := strings.Cut(given, "=")
-		ignored := slices.ContainsFunc(c.Questions, func(q question) bool { return q.Answer == "" && slices.Contains(k.spellingsOf(q), id) })
+		ignored := slices.ContainsFunc(c.Questions, func(q question) bool { return q.Answer == "" && slices.Contains(k.spellingsOf(q, c.project()), id) })
 		k.require(t, "answer", !ignored, "the question %s is still open", id)
 	}
 }
 
 // spellingsOf returns the ID of a question with each spelling of its service, if the story knows that.
-func (w *world) spellingsOf(q question) (ids []string) {
+func (w *world) spellingsOf(q question, project string) (ids []string) {
 	if s := w.named(q.Service, ""); s != nil {
-		for _, name := range w.spellings(s, "") {
+		for _, name := range w.spellings(s, project) {
 			ids = append(ids, strings.Replace(q.ID, q.Service, name, 1))
 		}
 	}

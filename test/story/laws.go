@@ -174,7 +174,7 @@ func (k *checker) checkRound(t *turn, round int, ended bool) {
 	lacksEvidence := slices.ContainsFunc(c.Questions, func(q question) bool {
 		s := k.named(q.Service, "")
 		isIdle := s != nil && !slices.ContainsFunc(sortedCalls(k.lastUsed), func(x call) bool { return x.touches(s.id) })
-		return isIdle && slices.ContainsFunc(c.Waits, func(w wait) bool { return slices.Contains(k.spellingsOf(q), w.Answer) })
+		return isIdle && slices.ContainsFunc(c.Waits, func(w wait) bool { return slices.Contains(k.spellingsOf(q, c.project()), w.Answer) })
 	})
 	k.require(t, "says-why", waits || asks || patches || leftToOwner || lacksEvidence, "protect is not done, takes no step and waits for nothing; got %s", c.outcome())
 }
