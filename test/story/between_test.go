@@ -31,3 +31,32 @@ func TestGapExcusesOnlyWhatItNames(t *testing.T) {
 		}
 	}
 }
+
+func TestLowerModeExcusesOnlyMovedDenial(t *testing.T) {
+	w := world{zone: &zone{}}
+	for _, name := range []string{"api", "db"} {
+		w.services = append(w.services, &service{id: "shop/" + name, project: "shop", name: name})
+	}
+	x := call{"shop/api", "shop/db", 5432}
+	modes := func(client, server string) matrix {
+		return matrix{verdicts: map[call]verdict{x: {egress: no, ingress: no}}, modes: map[string]string{x.client: client, x.server: server}}
+	}
+
+	for name, c := range map[string]struct {
+		edit func(*turn)
+		want bool
+	}{
+		"the denial moves":         {func(*turn) {}, true},
+		"the server always blocks": {func(t *turn) { t.before = modes("enforce", "enforce") }, false},
+		"no mode is lowered":       {func(t *turn) { t.after = modes("enforce", "enforce") }, false},
+		"no warning":               {func(t *turn) { t.command.preview.Warnings = nil }, false},
+		"another mode is listed":   {func(t *turn) { t.command.preview.Consequences[0].Service = x.server }, false},
+	} {
+		preview := &command{output: output{Warnings: []string{"a warning"}, Consequences: []consequence{{Kind: "ends-enforcement", Service: x.client}}}}
+		change := &turn{command: &command{preview: preview}, before: modes("enforce", "alert"), after: modes("alert", "enforce")}
+		c.edit(change)
+		if got := w.outrunsHandover(change, x); got != c.want {
+			t.Errorf("%s: got %t, want %t", name, got, c.want)
+		}
+	}
+}

@@ -94,8 +94,8 @@ type protectStep struct {
 }
 
 type consequence struct {
-	Kind string
-	Call edge
+	Kind, Service string
+	Call          edge
 }
 
 type question struct {
