@@ -168,6 +168,10 @@ type Preview struct {
 
 	Order *WriteOrder `json:"order,omitempty"` // of a change to objects of the Kubernetes API
 
+	// Transient lists the calls that can have the wrong verdict while the change applies, as gains and losses of one of
+	// their ends. An entry for a group of peers may also include some whose verdicts stay.
+	Transient *Effect `json:"transient,omitempty"`
+
 	Token string `json:"token,omitempty"` // for ApplyRequest.Token
 }
 

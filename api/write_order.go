@@ -4,10 +4,6 @@ package api
 type WriteOrder struct {
 	Writes []ObjectWrite `json:"writes"`         // of active policies and Namespaces; shadows can be written at any time
 	Gaps   []string      `json:"gaps,omitempty"` // the verdicts that are wrong in between, because no safe order was found
-
-	// Transient lists those verdicts, as what each end can gain or lose only in between. An entry for a group of peers
-	// may also include some whose verdicts stay.
-	Transient *Effect `json:"transient,omitempty"`
 }
 
 // ObjectWrite creates, updates or deletes one object.

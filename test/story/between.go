@@ -35,7 +35,7 @@ func (w *world) isNamedGap(t *turn, x call, passes bool) bool {
 	if isName(x.server) {
 		calls = append(calls, w.queriesOf(x.client)...)
 	}
-	gaps := t.command.preview.Order.Transient
+	gaps := t.command.preview.Transient
 	return slices.ContainsFunc(calls, func(c call) bool { return w.shows(gaps, c, "egress", passes) || w.shows(gaps, c, "ingress", passes) })
 }
 

@@ -23,7 +23,7 @@ func TestGapExcusesOnlyWhatItNames(t *testing.T) {
 	} {
 		c.gap.Service, c.gap.Direction = "shop/db", "ingress"
 		preview := &command{}
-		preview.Order.Transient.Changes = []permissionChange{c.gap}
+		preview.Transient.Changes = []permissionChange{c.gap}
 		change := &turn{command: &command{preview: preview}, between: []matrix{{verdicts: map[call]verdict{x: {passes: c.between}}}}}
 
 		if got := w.isNamedGap(change, x, false); got != c.want {
@@ -34,7 +34,7 @@ func TestGapExcusesOnlyWhatItNames(t *testing.T) {
 
 func TestLowerModeExcusesOnlyMovedDenial(t *testing.T) {
 	w := world{zone: &zone{}}
-	for _, name := range []string{"api", "db"} {
+	for _, name := range []string{"web", "api", "db"} {
 		w.services = append(w.services, &service{id: "shop/" + name, project: "shop", name: name})
 	}
 	x := call{"shop/api", "shop/db", 5432}
@@ -49,10 +49,12 @@ func TestLowerModeExcusesOnlyMovedDenial(t *testing.T) {
 		"the denial moves":         {func(*turn) {}, true},
 		"the server always blocks": {func(t *turn) { t.before = modes("enforce", "enforce") }, false},
 		"no mode is lowered":       {func(t *turn) { t.after = modes("enforce", "enforce") }, false},
-		"no warning":               {func(t *turn) { t.command.preview.Warnings = nil }, false},
-		"another mode is listed":   {func(t *turn) { t.command.preview.Consequences[0].Service = x.server }, false},
+		"nothing is listed":        {func(t *turn) { t.command.preview.Transient.Changes = nil }, false},
+		"another server is listed": {func(t *turn) { t.command.preview.Transient.Changes[0].Peer = "shop/web" }, false},
+		"another port is listed":   {func(t *turn) { t.command.preview.Transient.Changes[0].Gains = "TCP/80" }, false},
 	} {
-		preview := &command{output: output{Warnings: []string{"a warning"}, Consequences: []consequence{{Kind: "ends-enforcement", Service: x.client}}}}
+		preview := &command{}
+		preview.Transient.Changes = []permissionChange{{Service: x.client, Direction: "egress", Peer: x.server, Gains: "TCP/5432"}}
 		change := &turn{command: &command{preview: preview}, before: modes("enforce", "alert"), after: modes("alert", "enforce")}
 		c.edit(change)
 		if got := w.outrunsHandover(change, x); got != c.want {

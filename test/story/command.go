@@ -59,7 +59,7 @@ type output struct {
 	// Of a preview.
 	Breaks       []edge
 	Consequences []consequence
-	Order        struct{ Transient effect }
+	Transient    effect
 
 	Done      bool
 	Next      string
@@ -94,8 +94,8 @@ type protectStep struct {
 }
 
 type consequence struct {
-	Kind, Service string
-	Call          edge
+	Kind string
+	Call edge
 }
 
 type question struct {

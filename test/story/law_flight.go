@@ -91,7 +91,7 @@ func (p *player) closeDrainingPorts() (reopen func()) {
 func (k *checker) hasNoThirdState(t *turn) {
 	for _, s := range t.streams {
 		switch {
-		case k.isNamedGap(t, s.path.call, !s.passes), k.outrunsHandover(t, s.path.call):
+		case k.isNamedGap(t, s.path.call, !s.passes), !s.passes && k.outrunsHandover(t, s.path.call):
 			k.counts[namedGaps]++
 		case s.passes:
 			k.counts[allowedInFlight] += s.exchanges
@@ -118,19 +118,16 @@ func (k *checker) hasNoThirdState(t *turn) {
 }
 
 // outrunsHandover reports whether a command lowered the mode of the only end that blocked a call, while its other end began
-// to block it. A lower mode never waits, so the call can pass in between. The preview must list that mode, and warn.
+// to block it. A lower mode never waits, so the call can pass in between. The preview must list that call.
 func (w *world) outrunsHandover(t *turn, x call) bool {
-	if t.command == nil || t.command.preview == nil || len(t.command.preview.Warnings) == 0 {
+	if t.command == nil || t.command.preview == nil {
 		return false
 	}
 	ends := map[string]string{"egress": x.client, "ingress": x.server}
 	blocks := func(m matrix, d string) bool { return m.modes[ends[d]] == "enforce" && m.verdicts[x].at(d) == no }
 	moves := func(from, to string) bool {
-		isListed := slices.ContainsFunc(t.command.preview.Consequences, func(q consequence) bool {
-			return q.Kind == "ends-enforcement" && w.includes(q.Service, "", ends[from])
-		})
 		isLowered := blocks(t.before, from) && t.after.modes[ends[from]] != "enforce"
-		return isListed && isLowered && !blocks(t.before, to) && blocks(t.after, to)
+		return isLowered && !blocks(t.before, to) && blocks(t.after, to) && w.shows(t.command.preview.Transient, x, from, true)
 	}
 	return moves("egress", "ingress") || moves("ingress", "egress")
 }

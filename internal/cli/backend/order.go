@@ -69,7 +69,8 @@ func orderWithoutCluster(edits []edit) *api.WriteOrder {
 		p := change.New((&state.State{View: index.View()}).With(policies, modes), now)
 		p.Wanted = after
 		if err = p.Finish(); err == nil {
-			return sequence.Of(&p, index.View())
+			order, _ := sequence.Of(&p, index.View())
+			return order
 		}
 	}
 	return &api.WriteOrder{Gaps: []string{"the objects are written in no particular order: " + err.Error()}}

@@ -74,7 +74,7 @@ func warnings(gaps []gap) []string {
 	return out
 }
 
-// transient returns the value of [api.WriteOrder.Transient].
+// transient lists gaps as an effect, or returns nil if there are none.
 func transient(gaps []gap) *api.Effect {
 	if len(gaps) == 0 {
 		return nil

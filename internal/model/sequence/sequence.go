@@ -33,8 +33,8 @@ type write struct {
 	to int
 }
 
-// Of orders the writes of a finished plan.
-func Of(plan *change.Plan, view *identity.View) *api.WriteOrder {
+// Of orders the writes of a finished plan. It also returns the value of [api.Preview.Transient].
+func Of(plan *change.Plan, view *identity.View) (*api.WriteOrder, *api.Effect) {
 	p := newPlanner(plan, view)
 	p.addConditions()
 
@@ -48,8 +48,8 @@ func Of(plan *change.Plan, view *identity.View) *api.WriteOrder {
 
 	// Independent groups share their waits.
 	slices.SortStableFunc(out.Writes, func(a, b api.ObjectWrite) int { return cmp.Compare(a.Stage, b.Stage) })
-	out.Gaps, out.Transient = warnings(gaps), transient(gaps)
-	return out
+	out.Gaps = warnings(gaps)
+	return out, transient(gaps)
 }
 
 // groups partitions the objects, so that no condition concerns two groups.

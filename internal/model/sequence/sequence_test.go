@@ -138,7 +138,7 @@ func TestOrders(t *testing.T) {
 		"swap of open pods":     {swapped[0], swapped[1], alert, "x y", ""},
 		"swap under a carrier":  {append(swapped[0], carrier), append(swapped[1], carrier), alert, "y x", ""},
 	} {
-		order := sequence.Of(newPlan(t, c.before, c.after, c.modes))
+		order, _ := sequence.Of(newPlan(t, c.before, c.after, c.modes))
 		gaps := strings.Join(order.Gaps, "\n")
 		if got := brief(order); got != c.want || (gaps == "") != (c.gap == "") || !strings.Contains(gaps, c.gap) {
 			t.Errorf("%s: got %q with the gaps %q, want %q with %q", name, got, gaps, c.want, c.gap)
@@ -148,13 +148,13 @@ func TestOrders(t *testing.T) {
 
 func TestGapsAreListed(t *testing.T) {
 	a, b := admits("app: a", "app: c"), admits("app: b", "app: c")
-	order := sequence.Of(newPlan(t, []string{standard("x", a), standard("y", b)}, []string{standard("x", b), standard("y", a)}, enforced))
-	if order.Transient == nil {
+	order, transient := sequence.Of(newPlan(t, []string{standard("x", a), standard("y", b)}, []string{standard("x", b), standard("y", a)}, enforced))
+	if transient == nil {
 		t.Fatalf("%s has no gap", brief(order))
 	}
 
 	gains := map[string]string{}
-	for _, c := range order.Transient.Changes {
+	for _, c := range transient.Changes {
 		if gains[c.Peer] = c.Gains; c.Service != "shop/a" || c.Direction != "ingress" || c.Loses != "" {
 			t.Errorf("got %+v, want only gains of the ingress of shop/a", c)
 		}
@@ -222,13 +222,13 @@ func thirdState(before, after, client, server map[modeltest.Probe]bool) error {
 }
 
 // checkOrder lets two nodes receive random parts of each stage. Only the writes of one kind keep their order.
-func checkOrder(t *testing.T, r *rand.Rand, p *change.Plan, order *api.WriteOrder) error {
+func checkOrder(t *testing.T, r *rand.Rand, p *change.Plan, order *api.WriteOrder, transient *api.Effect) error {
 	before, after := modeltest.Verdicts(p.Before.Set), modeltest.Verdicts(p.After.Set)
 	if !maps.Equal(verdictsAfter(t, p, order.Writes), after) {
 		return fmt.Errorf("the writes do not lead to the new policies")
 	}
-	if (len(order.Gaps) > 0) != (order.Transient != nil) {
-		return fmt.Errorf("got the warnings %q for the gaps %v", order.Gaps, order.Transient)
+	if (len(order.Gaps) > 0) != (transient != nil) {
+		return fmt.Errorf("got the warnings %q for the gaps %v", order.Gaps, transient)
 	}
 	if len(order.Gaps) > 0 {
 		return nil
@@ -263,8 +263,8 @@ func TestOrderHasNoThirdState(t *testing.T) {
 			}
 		}
 		p, view := newPlan(t, before, after, enforced)
-		order := sequence.Of(p, view)
-		if err := checkOrder(t, r, p, order); err != nil {
+		order, transient := sequence.Of(p, view)
+		if err := checkOrder(t, r, p, order, transient); err != nil {
 			t.Fatalf("%s: %v\nbefore:\n%s\nafter:\n%s", brief(order), err, strings.Join(before, "---\n"), strings.Join(after, "---\n"))
 		}
 		if len(order.Gaps) == 0 {
@@ -299,8 +299,8 @@ func TestRegroupingAlwaysHasASafeOrder(t *testing.T) {
 	for range 60 {
 		before, after := regroup(), regroup()
 		p, view := newPlan(t, before, after, enforced)
-		order := sequence.Of(p, view)
-		if err := checkOrder(t, r, p, order); err != nil || len(order.Gaps) > 0 {
+		order, transient := sequence.Of(p, view)
+		if err := checkOrder(t, r, p, order, transient); err != nil || len(order.Gaps) > 0 {
 			t.Fatalf("%s: %v, %q\nbefore:\n%s\nafter:\n%s", brief(order), err, order.Gaps, strings.Join(before, "\n"), strings.Join(after, "\n"))
 		}
 	}
@@ -321,8 +321,8 @@ func TestExchangedNamesHaveNoThirdState(t *testing.T) {
 		before := named(specs)
 		r.Shuffle(len(specs), func(i, j int) { specs[i], specs[j] = specs[j], specs[i] })
 		p, view := newPlan(t, before, named(specs), enforced)
-		order := sequence.Of(p, view)
-		if err := checkOrder(t, r, p, order); err != nil {
+		order, transient := sequence.Of(p, view)
+		if err := checkOrder(t, r, p, order, transient); err != nil {
 			t.Fatalf("%s: %v\nbefore:\n%s\nafter:\n%s", brief(order), err, strings.Join(before, "\n"), strings.Join(named(specs), "\n"))
 		}
 	}

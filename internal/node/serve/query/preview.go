@@ -26,11 +26,11 @@ func (q *Service) Preview(ctx context.Context, r api.ApplyRequest) (api.Preview,
 	out.Reversal = p.Reversal
 	out.Effect = impact.Permissions(&p.Plan, q.Index.View())
 	if r.Kubernetes {
-		out.Order = sequence.Of(&p.Plan, q.Index.View())
+		out.Order, out.Transient = sequence.Of(&p.Plan, q.Index.View())
 	} else {
 		before := p.Base().At(q.Index.View())
-		if warning := handover.Warning(before, before.With(p.After, p.Modes)); warning != "" {
-			out.Warnings = append(out.Warnings, warning)
+		if calls, warning := handover.Unheld(before, before.With(p.After, p.Modes)); calls != nil {
+			out.Transient, out.Warnings = calls, append(out.Warnings, warning)
 		}
 	}
 	out.Findings = q.lint(p)

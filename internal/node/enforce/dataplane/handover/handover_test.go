@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"math/rand/v2"
 	"net/netip"
-	"strings"
 	"testing"
 	"time"
 
@@ -146,19 +145,5 @@ func TestOnlyALaterReportReleases(t *testing.T) {
 		if got := survey.Releases(after, d, state.Digest{}); got != c.want {
 			t.Errorf("%s: released is %t, want %t", name, got, c.want)
 		}
-	}
-}
-
-func TestLowerModeIsNamed(t *testing.T) {
-	_, web, before, after := moving(t)
-	lowered := func(s *state.State) *state.State {
-		mode := policy.AlertMode
-		return s.With(s.Policies, s.Modes.Rewrite(map[identity.Service]*policy.Mode{web.Service: &mode}))
-	}
-	if got := Warning(before, lowered(after)); !strings.HasPrefix(got, "shop/web leaves mode enforce while shop/db begins") {
-		t.Errorf("with a lower mode: got %q", got)
-	}
-	if got := Warning(before, after) + Warning(before, lowered(before)); got != "" {
-		t.Errorf("with only the policies or only the mode: got %q", got)
 	}
 }
