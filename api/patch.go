@@ -20,7 +20,7 @@ type PatchRequest struct {
 	Until    time.Time `json:"until,omitzero"`     // when the permissions for Calls and Alert end
 
 	// Ahead writes the rules for Calls also at the ends that no policy isolates yet. That is the default, unless
-	// policies are signed or the call was learned.
+	// policies are signed, or the call passes already and was learned or is for a Folder.
 	Ahead bool `json:"ahead,omitempty"`
 	// Future takes an unknown service in Calls for one that will be deployed under that name.
 	Future bool `json:"future,omitempty"`

@@ -1,6 +1,8 @@
 package protect_test
 
 import (
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -76,18 +78,77 @@ func TestRefusedRuleNeverTakesEffect(t *testing.T) {
 	}
 }
 
+// saveActive copies the active policies to a folder, as a user does who begins to keep them in Git.
+func (s *scene) saveActive(dir string) {
+	policies, err := s.client.Policies(s.t.Context())
+	s.check(err)
+	for _, p := range policies {
+		s.check(os.WriteFile(filepath.Join(dir, p.Name+".yaml"), []byte(p.YAML), 0o600))
+	}
+}
+
+// A review edits no files, so the folder must not have a rule that applying it again would bring back.
+func TestRefusalOutlastsFolderOfAllow(t *testing.T) {
+	for name, isolate := range map[string]func(s *scene){
+		"protect":      func(s *scene) { s.protect("", "--yes"); s.protect("", "--yes", finished) },
+		"default deny": func(s *scene) { s.apply("enforce", nativePolicy("all", defaultDeny)) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			s, dir := newShop(t), t.TempDir()
+			s.apply("", nativePolicy("other", "podSelector: {matchLabels: {app: none}}"))
+			s.saveActive(dir)
+			s.inFolder(dir, allowPlanned, "no policy needs a change")
+			s.sync(dir)
+			s.command(refusePlanned)
+			s.sync(dir)
+
+			isolate(s)
+			s.sync(dir)
+			s.expect(false, plannedCall)
+		})
+	}
+}
+
+func TestAllowInFolderIsNotCutOffUnnoticed(t *testing.T) {
+	s, dir := newShop(t), t.TempDir()
+	s.inFolder(dir, allowPlanned)
+	byHand := api.ApplyRequest{Mode: "enforce", Files: []api.File{{Name: "all.yaml", Data: nativePolicy("all", defaultDeny)}}}
+	preview, err := s.client.Preview(t.Context(), byHand)
+	s.check(err)
+	if len(preview.Risks) != 1 || !strings.HasPrefix(preview.Risks[0], plannedCall.String()) {
+		t.Errorf("got the risks %q, want one for %s", preview.Risks, plannedCall)
+	}
+
+	s.inFolder(dir, "protect -n shop --yes --accept traffic,start", "!risk: "+plannedCall.String())
+	s.sync(dir)
+	s.expect(true, apiCall, plannedCall)
+	s.expect(false, strangerCall)
+}
+
+// Without a decision, only its rules keep the call through a later narrowing of the folder.
+func TestAllowWritesRulesWhereOnlyFolderIsOpen(t *testing.T) {
+	s, dir := newShop(t), t.TempDir()
+	s.apply("enforce", nativePolicy("all", defaultDeny))
+	s.check(os.WriteFile(filepath.Join(dir, "all.yaml"), []byte(nativePolicy("all", defaultDeny+", ingress: [{}], egress: [{}]")), 0o600))
+	s.inFolder(dir, allowPlanned)
+	s.sync(dir)
+
+	s.apply("enforce", nativePolicy("all", defaultDeny))
+	s.expect(true, plannedCall)
+}
+
 // The folder is applied by a tool that deletes nothing.
 func TestRefusedRuleLeavesFolder(t *testing.T) {
-	for state, refuse := range map[string]func(s *scene, dir string){
-		"not applied":      func(s *scene, _ string) { s.command(refusePlanned) },
-		"no longer active": func(s *scene, dir string) { s.sync(dir); s.command(refusePlanned) },
-		"active":           func(s *scene, dir string) { s.sync(dir); s.refuseByAPI(plannedCall) },
+	for state, refuse := range map[string]func(s *scene){
+		"no longer active": func(s *scene) { s.command(refusePlanned) },
+		"active":           func(s *scene) { s.refuseByAPI(plannedCall) },
 	} {
 		for _, writer := range []string{"protect -n shop --yes --accept traffic,start", "policy generate"} {
 			t.Run(state+"/"+writer, func(t *testing.T) {
 				s, dir := newShop(t), t.TempDir()
-				s.inFolder(dir, allowPlanned)
-				refuse(s, dir)
+				s.command(allowPlanned)
+				s.saveActive(dir)
+				refuse(s)
 				s.inFolder(dir, writer, "!"+drift)
 				s.sync(dir)
 
@@ -149,8 +210,8 @@ func TestAllowInFolderOutranksEarlierRefusal(t *testing.T) {
 
 func TestRuleThatReturnsFromFolderIsNamed(t *testing.T) {
 	s, dir := newShop(t), t.TempDir()
-	s.inFolder(dir, allowPlanned)
-	s.sync(dir)
+	s.command(allowPlanned)
+	s.saveActive(dir)
 	s.command(refusePlanned)
 	s.sync(dir)
 	const remedy = "deny shop/api shop/db TCP/7000"

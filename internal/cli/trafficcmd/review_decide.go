@@ -110,7 +110,7 @@ func (a *app) printWithdrawn(edits []api.PolicyText, undo string) {
 		fmt.Fprintf(a.Out, "removed a rule that had no effect yet from %s\n", quote.Text(policy.Key(e.PolicyName).String()))
 	}
 	if len(edits) > 0 {
-		a.Stdout().Prose(`if you keep these policies in a folder, run "bulkhead deny" with --out too, or applying it restores the rules`)
+		a.Stdout().Prose(`if you have copied these policies to a folder, run "bulkhead deny" with --out too, or applying it restores the rules`)
 	}
 	if undo != "" {
 		fmt.Fprintf(a.Out, "undo: %s\n", undo)

@@ -28,6 +28,7 @@ type Evidence struct {
 	View        *identity.View
 	Edges       []flow.Edge // the edges that had traffic
 	Refused     []flow.Edge // the edges that a user has denied, with or without traffic
+	Planned     []flow.Edge // the edges that a user has allowed, and that have had no traffic
 	Unseen      []declared.Dependency
 	NotReady    map[identity.Service]string // why a service has not been observed enough
 	Gaps        []string                    // why edges may be missing
@@ -141,6 +142,7 @@ func (c *comparison) limitTo(namespace string) {
 	}
 	c.namespace = namespace
 	c.Unseen = slices.DeleteFunc(slices.Clone(c.Unseen), func(d declared.Dependency) bool { return outside(d.Key) })
+	c.Planned = slices.DeleteFunc(slices.Clone(c.Planned), func(e flow.Edge) bool { return outside(e.Key) })
 	var related []int
 	for i := range c.Edges {
 		if e := &c.Edges[i]; !outside(e.Key) || c.resolvesInto(namespace, e) {

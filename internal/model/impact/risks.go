@@ -18,9 +18,21 @@ import (
 // risks describes what a change would begin to deny, apart from the observed calls.
 func (c *comparison) risks(lookups []api.Consequence) []string {
 	edges := flow.Resolve(c.Edges, c.View)
-	out := slices.Concat(c.Unread, c.dependencyRisks(), c.portRisks(edges), c.addressRisks(edges), c.upstreamRisks(edges), c.lookupRisks(lookups))
+	out := slices.Concat(c.Unread, c.plannedRisks(), c.dependencyRisks(),
+		c.portRisks(edges), c.addressRisks(edges), c.upstreamRisks(edges), c.lookupRisks(lookups))
 	if more := len(out) - change.MaxWarnings; more > 0 {
 		out = append(out[:change.MaxWarnings], fmt.Sprintf("and %d more; see: bulkhead review", more))
+	}
+	return out
+}
+
+// plannedRisks describes the calls that a user has allowed before they had traffic, and that would be denied. Such a
+// decision may have no rule yet, so a policy that is written by hand knows nothing of it.
+func (c *comparison) plannedRisks() (out []string) {
+	for i := range c.Planned {
+		if e := &c.Planned[i]; c.beginsToDeny(e) {
+			out = append(out, c.edgeText(e)+": you have allowed this call, which has had no traffic yet; this change denies it")
+		}
 	}
 	return out
 }

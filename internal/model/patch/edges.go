@@ -74,14 +74,22 @@ func decidedEdges(edges []flow.Edge, calls []permit.Call) (out []api.Connection)
 	return out
 }
 
-// onlyDecides reports whether the ends that allow a call already get no rule for it. A learned call needs none: its traffic
-// gives it one, which an undo must not take away. And unlike a rule, a decision needs no signature.
+// onlyDecides reports whether the ends that allow a call already get no rule for it.
 func (b *Builder) onlyDecides(c permit.Call) bool {
 	r := b.request
 	if r.Ahead || r.Future || !c.Until.IsZero() || b.source.Namespace != "" || !b.fitsDecision(c) {
 		return false
 	}
-	return (b.source.Signed && r.Folder == nil) || (b.isLearned(c) && b.Writer.Passes(c))
+
+	// A review that refuses the call later edits no files, so applying them again would bring the rule back. The decision
+	// is recorded only if the active policies allow the call too.
+	if r.Folder != nil {
+		return b.Writer.Passes(c) && b.active().Passes(c)
+	}
+
+	// Unlike a rule, a decision needs no signature. A learned call gets its rule from its traffic, and an undo must not take
+	// that away.
+	return b.source.Signed || (b.isLearned(c) && b.Writer.Passes(c))
 }
 
 // isLearned reports whether generated policies include a call because of its traffic.

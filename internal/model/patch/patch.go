@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
@@ -58,7 +59,8 @@ type Builder struct {
 	source  Source
 	request *api.PatchRequest
 	decided []permit.Call
-	covered []permit.Call // see Cover
+	covered []permit.Call         // see Cover
+	active  func() *permit.Writer // evaluates the active policies, which those of a folder replace in Writer
 
 	resolved map[resolutionKey][]resolve.Resolution // the results of source.Resolutions
 }
@@ -79,6 +81,7 @@ func New(s Source, r *api.PatchRequest) (*Builder, error) {
 		s.Services = directory.Of(directory.Snapshot{View: s.State.View, Named: s.State.NamedServices(s.Now)})
 	}
 	b := &Builder{source: s, request: r}
+	b.active = sync.OnceValue(func() *permit.Writer { return permit.New(Options(s.State, s.Now)) })
 	o, err := b.options()
 	if err != nil {
 		return nil, api.Errorf(api.BadRequest, "%v", err)

@@ -63,14 +63,18 @@ func (q *Service) survey(ctx context.Context, withLookups bool) *impact.Evidence
 	ev := q.Observer.Evidence(ctx)
 	running.Wait()
 
-	var refused []flow.Edge
+	var refused, planned []flow.Edge
 	for i := range ev.Edges {
-		if ev.Edges[i].Refused() {
-			refused = append(refused, ev.Edges[i])
+		switch e := &ev.Edges[i]; {
+		case e.Refused():
+			refused = append(refused, *e)
+		case e.Decision.Accepted && e.Last.IsZero():
+			planned = append(planned, *e)
 		}
 	}
 	return &impact.Evidence{
 		Refused:     refused,
+		Planned:     planned,
 		LookedUp:    names,
 		Unseen:      ev.Unseen,
 		Gaps:        ev.Gaps,
