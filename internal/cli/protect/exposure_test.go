@@ -204,7 +204,10 @@ func TestRemediesForFiles(t *testing.T) {
 	s.expect(false, strangerCall)
 }
 
-func TestClosingIsOfferedOnlyIfItBreaksNoCall(t *testing.T) {
+const narrowAll = "--yes --answer wide:shop/web=narrow,wide:shop/api=narrow,wide:shop/db=narrow"
+
+// newShopOfServers returns a scene whose policies isolate only the ingress, so that closing it would break its calls.
+func newShopOfServers(t *testing.T) *scene {
 	const onlyIngress = `
 apiVersion: bulkhead.dev/v1alpha1
 kind: Policy
@@ -213,13 +216,28 @@ spec: {podSelector: {matchLabels: {app: %[1]s}}, policyTypes: [Ingress], ingress
 ---`
 	s := newShop(t, webCall)
 	s.apply("enforce", fmt.Sprintf(onlyIngress, "web")+fmt.Sprintf(onlyIngress, "api")+fmt.Sprintf(onlyIngress, "db"))
+	return s
+}
+
+func TestClosingIsOfferedOnlyIfItBreaksNoCall(t *testing.T) {
+	s := newShopOfServers(t)
 	s.protect("", "--yes", "cannot close shop: it would break", "rules for both directions: bulkhead protect -n shop --answer wide:shop/", "! --close")
 
-	answers := "--yes --answer wide:shop/web=narrow,wide:shop/api=narrow,wide:shop/db=narrow"
-	s.protect("", answers, "try narrower policies")
+	s.protect("", narrowAll, "try narrower policies")
 	s.protect("", "--yes", "narrow the policies", " --close")
 	s.protect("", "--yes --close", "close shop", finished)
 	s.expect(true, webCall, apiCall)
+}
+
+func TestClosingBesideNarrowingNamesNextRun(t *testing.T) {
+	s := newShopOfServers(t)
+	const next = "bulkhead protect -n shop --accept traffic,start --close"
+	s.protect("", narrowAll+" --close", "try narrower policies", "to continue: "+next, "!rules for both directions", "!"+finished)
+	s.command(strings.TrimPrefix(next, "bulkhead ") + " --yes")
+
+	s.start("shop/new")
+	s.expect(true, webCall, apiCall)
+	s.expect(false, call{"shop/new", "192.0.2.5", 443})
 }
 
 // newShopWithOpenEgress returns a protected shop in which no policy isolates the egress of shop/db.

@@ -204,9 +204,17 @@ func (r *Run) brokenByClosing(c api.Consequence) error {
 	err := fmt.Errorf("close %s: it would break %s: %s", r.Opts.Namespace, r.Facts.edgeText(*c.Call), c.Cause)
 	ends := map[policy.Direction]string{policy.Egress: c.Call.Client, policy.Ingress: c.Call.Server}
 	for _, d := range []policy.Direction{policy.Egress, policy.Ingress} { // the order in which a call meets them
-		if service := ends[d]; len(r.Facts.Own(service)) > 0 && r.Opts.Selects(service) && r.Facts.isOpen(service, d) {
-			return command.Errorf("%w; first give %s rules for both directions: %s", err, r.Facts.Words.Name(service), r.narrowCommand(service))
+		service := ends[d]
+		if len(r.Facts.Own(service)) == 0 || !r.Opts.Selects(service) || !r.Facts.isOpen(service, d) {
+			continue
 		}
+
+		name := r.Facts.Words.Name(service)
+		isTried := slices.ContainsFunc(r.trials, func(t *narrowTrial) bool { return slices.Contains(t.services, service) })
+		if isTried || r.isNarrowed(service) { // the user has given that answer already
+			return command.Errorf("%w; the narrower policies of %s must be active first; to continue: %s", err, name, r.Command())
+		}
+		return command.Errorf("%w; first give %s rules for both directions: %s", err, name, r.narrowCommand(service))
 	}
 	call := r.Facts.Call(*c.Call)
 	return command.Errorf("%w; first run: %s; or: %s", err, command.Allow(call).Out(r.Opts.Out), command.Deny(call).Out(r.Opts.Out))
