@@ -12,8 +12,9 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 )
 
-// completeDeadline is how long the Tab key may wait for the daemon.
-const completeDeadline = 300 * time.Millisecond
+// completeDeadline is how long the Tab key may wait for the daemon. One that is down fails immediately, and a busy one must
+// not seem to know no names.
+const completeDeadline = 5 * time.Second
 
 // CompleteServices completes a flag with the daemon's services.
 func (env *Env) CompleteServices(cmd *cobra.Command, flag string) {
