@@ -145,6 +145,9 @@ func (k *checker) printedIsTrue(t *turn, e effect, x call, direction string) {
 		if after == yes && (slices.ContainsFunc(rows, gainsAddress) || x.byName() && k.isInAllowedRange(x)) {
 			return // a rule for addresses allows the call, even if its name loses a rule
 		}
+		if after == yes && direction == "egress" && k.hasAllowedTarget(x) && !k.shows(e, x, direction, true) {
+			return // so does a rule for the target of an alias
+		}
 		rows = filter(rows, func(row permissionChange) bool {
 			matches, _ := path.Match(row.Peer, x.server)
 			return matches && (x.port == lookup || t.after.verdicts[x.lookup()].egress == yes)
@@ -159,6 +162,16 @@ func (k *checker) printedIsTrue(t *turn, e effect, x call, direction string) {
 		after = k.inSecondFamily(x).at(direction)
 	}
 	k.require(t, "untrue-"+k.kindOf(x), !printed.differs(after), "the %s of %v is allowed: %s; the effect is %s", direction, x, after, e)
+}
+
+// hasAllowedTarget reports whether a call is to an alias, and a rule allows its client to call the target.
+func (k *checker) hasAllowedTarget(x call) bool {
+	_, canonical := k.zone.resolve(x.server)
+	if !x.byName() || canonical == x.server {
+		return false
+	}
+	target := k.explain(call{x.client, canonical, x.port})
+	return target.Egress.Rule != "" && target.verdict().egress == yes
 }
 
 // isInAllowedRange reports whether the client of a call to a name may call the range that has the name's address.
