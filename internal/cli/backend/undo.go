@@ -26,7 +26,7 @@ func (b *Cluster) planUndo(ctx context.Context, r api.ApplyRequest) (*plan, erro
 	if t == nil {
 		return nil, err
 	}
-	p := &plan{undo: &reversal{target: t}}
+	p := &plan{undo: &reversal{target: t}, warnings: t.Promotions()}
 
 	names, changes, err := b.revertedPolicies(ctx, t)
 	if err != nil {

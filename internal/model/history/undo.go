@@ -50,6 +50,7 @@ func (t *Target) Undo(p *change.Plan) (edits []api.PolicyText, err error) {
 		}
 		edits = append(edits, api.PolicyText{PolicyName: api.PolicyName(ref.Key), Before: current.Text, After: text})
 	}
+	p.Result.Warnings = append(p.Result.Warnings, t.Promotions()...)
 	return edits, t.undoModes(p)
 }
 
