@@ -29,6 +29,8 @@ type outcome struct {
 	Written []string         `json:"written,omitempty"` // the files of --out that were written or removed
 	Delete  string           `json:"delete,omitempty"`  // the command that deletes the policies which have left those files
 	Undo    string           `json:"undo,omitempty"`
+
+	accepted bool // the daemon has recorded an acceptance beside the files of --out
 }
 
 // decide shows the patch for an intent, and applies or writes it.
@@ -128,6 +130,8 @@ func (a *app) writePatch(ctx context.Context, d *decision, o *outcome) (err erro
 		r.Unapplied = false
 		_, err = a.RawClient().Decide(ctx, r)
 	}
+	o.accepted = err == nil && r.Decision == "accept"
+
 	lacksDrafts := r.Decision == api.DecisionDraft && api.HasCode(err, api.BadRequest)               // the daemon is older
 	if err == nil || lacksDrafts || api.HasCode(err, api.NotFound) || api.HasCode(err, api.Denied) { // a reader may write files
 		return nil
@@ -265,6 +269,8 @@ func (a *app) printOutcome(o outcome, d *decision, achieved bool) {
 		a.Stdout().Prose("the denial is recorded; no policy needs a change")
 	case len(o.Edits) == 0 && !d.intent.Until.IsZero():
 		a.Stdout().Prose("already allowed; no policy needs a change, and --for does not shorten a permission")
+	case len(o.Edits) == 0 && o.accepted:
+		a.Stdout().Prose("already allowed; no policy needs a change; the decision is recorded, so generated policies include the call")
 	case len(o.Edits) == 0:
 		fmt.Fprintf(a.Out, "already %s; no policy needs a change\n", verdict)
 	case d.DryRun:

@@ -59,13 +59,21 @@ func (c *Change) unintended(p api.Preview) []api.Consequence {
 	return impact.Judge(impact.Consequences(p), impact.Intent{Kinds: kinds, IsOwn: isOwn})
 }
 
-// warnUnintended prints the consequences that no other line of a preview shows.
-func (a *app) warnUnintended(list []api.Consequence) {
+// Warnings returns those that applying a request would print in addition to the warnings of its preview.
+func Warnings(env *cli.Env, r api.ApplyRequest, p api.Preview) []string {
+	return (&app{env}).unshown((&Change{Request: r}).unintended(p))
+}
+
+func (a *app) warnUnintended(list []api.Consequence) { a.warn(a.unshown(list)) }
+
+// unshown returns a warning about the consequences that no other line of a preview shows, if there are any.
+func (a *app) unshown(list []api.Consequence) []string {
 	const maxListed = 10
 	list = impact.OfKind(list, api.ConsequenceEnforces, api.ConsequenceEndsEnforcement, api.ConsequenceLiftsDenial)
-	if len(list) > 0 {
-		a.warn([]string{"this will also " + count.List(a.describe(list), maxListed)})
+	if len(list) == 0 {
+		return nil
 	}
+	return []string{"this will also " + count.List(a.describe(list), maxListed)}
 }
 
 func (a *app) describe(list []api.Consequence) []string {

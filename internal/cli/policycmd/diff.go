@@ -8,6 +8,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
+	"github.com/bulkhead-firewall/bulkhead/internal/cli/changecmd"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli/offline"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 	"github.com/bulkhead-firewall/bulkhead/policy/reach"
@@ -49,6 +50,7 @@ Without FROM and TO, the daemon previews the effect of the files on the recorded
 			if err != nil {
 				return err
 			}
+			p.Warnings = append(p.Warnings, changecmd.Warnings(a.Env, req, p)...)
 			return a.Print(p, func() { a.PrintPreview(p) })
 		},
 	}

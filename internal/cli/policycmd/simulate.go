@@ -9,6 +9,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
+	"github.com/bulkhead-firewall/bulkhead/internal/cli/changecmd"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/terminal"
 	"github.com/bulkhead-firewall/bulkhead/policy/simulate"
@@ -134,10 +135,13 @@ func (a *app) simulate(cmd *cobra.Command, o *simulateOptions) (err error) {
 
 // simulateLive requests a preview from the daemon.
 func (a *app) simulateLive(ctx context.Context, files []api.File, only bool) (simulation, error) {
-	p, err := a.Client().Preview(ctx, api.ApplyRequest{Files: files, Prune: only, Kubernetes: only && a.Kube != nil})
+	request := api.ApplyRequest{Files: files, Prune: only, Kubernetes: only && a.Kube != nil}
+	p, err := a.Client().Preview(ctx, request)
 	if err != nil {
 		return simulation{}, err
 	}
+	p.Warnings = append(p.Warnings, changecmd.Warnings(a.Env, request, p)...)
+
 	out := newSimulation(p, simulate.Report{})
 	for _, r := range slices.Concat(p.Breaks, p.Denies) { // as if everything were enforced
 		out.Breaks = append(out.Breaks, cli.EdgeOfRow(&r))

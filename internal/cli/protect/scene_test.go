@@ -247,6 +247,7 @@ func (s *scene) execute(input string, args []string) (string, error) {
 	root.AddCommand(protect.Command(env), changecmd.Allow(env), changecmd.Deny(env), changecmd.Undo(env), changecmd.Mode(env))
 	policies := &cobra.Command{Use: "policy"}
 	policies.AddCommand(policycmd.Simulate(env), changecmd.PolicyGenerate(env), changecmd.PolicyApply(env))
+	policycmd.AddFileCommands(policies, env)
 	root.AddCommand(policies, trafficcmd.Review(env))
 	cli.Namespaced(root, "protect")
 	root.SetArgs(append([]string{"--socket", s.socket}, args...))

@@ -109,27 +109,11 @@ func TestRefusalOutlastsFolderOfAllow(t *testing.T) {
 	}
 }
 
-func TestAllowInFolderIsNotCutOffUnnoticed(t *testing.T) {
-	s, dir := newShop(t), t.TempDir()
-	s.inFolder(dir, allowPlanned)
-	byHand := api.ApplyRequest{Mode: "enforce", Files: []api.File{{Name: "all.yaml", Data: nativePolicy("all", defaultDeny)}}}
-	preview, err := s.client.Preview(t.Context(), byHand)
-	s.check(err)
-	if len(preview.Risks) != 1 || !strings.HasPrefix(preview.Risks[0], plannedCall.String()) {
-		t.Errorf("got the risks %q, want one for %s", preview.Risks, plannedCall)
-	}
-
-	s.inFolder(dir, "protect -n shop --yes --accept traffic,start", "!risk: "+plannedCall.String())
-	s.sync(dir)
-	s.expect(true, apiCall, plannedCall)
-	s.expect(false, strangerCall)
-}
-
 // Without a decision, only its rules keep the call through a later narrowing of the folder.
 func TestAllowWritesRulesWhereOnlyFolderIsOpen(t *testing.T) {
 	s, dir := newShop(t), t.TempDir()
 	s.apply("enforce", nativePolicy("all", defaultDeny))
-	s.check(os.WriteFile(filepath.Join(dir, "all.yaml"), []byte(nativePolicy("all", defaultDeny+", ingress: [{}], egress: [{}]")), 0o600))
+	s.writeByHand(dir, "all", defaultDeny+", ingress: [{}], egress: [{}]")
 	s.inFolder(dir, allowPlanned)
 	s.sync(dir)
 

@@ -46,7 +46,7 @@ func (a *app) decide(decision, short string) *cobra.Command {
 			}
 			r, err := a.Client().Decide(cmd.Context(), req)
 			if api.HasCode(err, api.NotFound) && len(args) == 3 {
-				return fmt.Errorf("%w\nto decide any other call: bulkhead allow|deny CLIENT SERVER PROTOCOL/PORT", err)
+				return fmt.Errorf("%w\nto decide any other call: bulkhead allow|deny CLIENT SERVER PROTOCOL/PORT [--out DIR]", err)
 			}
 			if err != nil {
 				return err

@@ -107,7 +107,7 @@ func WithReport(p *change.Plan, ev *Evidence, namespace string) (api.Preview, si
 		out.NewlyEnforced = append(out.NewlyEnforced, x.Service)
 	}
 	out.Warnings, out.Opened = OpeningWarnings(out.Consequences, base.View)
-	out.Warnings = slices.Concat(out.Warnings, p.Result.Warnings, c.notReady())
+	out.Warnings = slices.Concat(out.Warnings, p.Result.Warnings, c.keptOpen(), c.notReady())
 	return out, c.report
 }
 
@@ -137,9 +137,7 @@ func (c *comparison) compare(base *state.State) (edges api.Preview, frames []api
 
 // limitTo removes the evidence that does not concern a namespace.
 func (c *comparison) limitTo(namespace string) {
-	outside := func(k flow.Key) bool {
-		return k.Client.Service.Namespace != namespace && k.Server.Service.Namespace != namespace
-	}
+	outside := func(k flow.Key) bool { return isOutside(k, namespace) }
 	c.namespace = namespace
 	c.Unseen = slices.DeleteFunc(slices.Clone(c.Unseen), func(d declared.Dependency) bool { return outside(d.Key) })
 	c.Planned = slices.DeleteFunc(slices.Clone(c.Planned), func(e flow.Edge) bool { return outside(e.Key) })
@@ -155,6 +153,11 @@ func (c *comparison) limitTo(namespace string) {
 			c.Edges[to] = all[from]
 		}
 	}
+}
+
+// isOutside reports whether neither end of an edge is a service of a namespace.
+func isOutside(k flow.Key, namespace string) bool {
+	return k.Client.Service.Namespace != namespace && k.Server.Service.Namespace != namespace
 }
 
 // resolvesInto reports whether an address or a Service in an edge stands for a workload of a namespace.

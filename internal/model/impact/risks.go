@@ -26,17 +26,6 @@ func (c *comparison) risks(lookups []api.Consequence) []string {
 	return out
 }
 
-// plannedRisks describes the calls that a user has allowed before they had traffic, and that would be denied. Such a
-// decision may have no rule yet, so a policy that is written by hand knows nothing of it.
-func (c *comparison) plannedRisks() (out []string) {
-	for i := range c.Planned {
-		if e := &c.Planned[i]; c.beginsToDeny(e) {
-			out = append(out, c.edgeText(e)+": you have allowed this call, which has had no traffic yet; this change denies it")
-		}
-	}
-	return out
-}
-
 // dependencyRisks describes the declared dependencies that would be denied. If the change restricts anything,
 // dependencies with an unknown server count too.
 func (c *comparison) dependencyRisks() (out []string) {

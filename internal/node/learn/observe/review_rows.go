@@ -90,7 +90,7 @@ func requestReason(e *flow.Edge, d policy.Decision) string {
 	case !e.Requested() && e.Last.IsZero():
 		return "it was decided before it was used"
 	case !e.Requested():
-		return "its alert was allowed"
+		return "it was decided although it needed no review"
 	case e.Alerted() && e.Waiver == "" && e.Server.Kind == identity.World && e.Server.Name != "":
 		return "policy denies this name; it passed in mode alert, or because an allowed name has the same address"
 	case alwaysPassed || e.Alerted():

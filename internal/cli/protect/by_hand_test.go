@@ -1,0 +1,92 @@
+package protect_test
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+// writeByHand adds a policy to a folder.
+func (s *scene) writeByHand(dir, name, spec string) {
+	s.check(os.WriteFile(filepath.Join(dir, name+".yaml"), []byte(nativePolicy(name, spec)), 0o600))
+}
+
+// previewsOf requires that each preview of a folder has a text or, after "!", lacks it.
+func (s *scene) previewsOf(dir, want string) {
+	s.t.Helper()
+	text, unwanted := strings.CutPrefix(want, "!")
+	for _, line := range []string{"policy diff", "policy simulate", "policy apply --dry-run"} {
+		out, _ := s.execute("", append(strings.Fields(line), "-f", dir)) // simulate fails if observed calls break
+		if strings.Contains(out, text) == unwanted || !strings.Contains(out, "would break") {
+			s.t.Errorf("%s: want %q in:\n%s", line, want, out)
+		}
+	}
+}
+
+func TestAllowInFolderIsNotCutOffUnnoticed(t *testing.T) {
+	const remedy = "allow shop/api shop/db TCP/7000"
+	s, dir := newShop(t), t.TempDir()
+	s.inFolder(dir, allowPlanned, "the decision is recorded")
+	s.writeByHand(dir, "all", defaultDeny)
+	s.previewsOf(dir, "bulkhead "+remedy)
+
+	s.inFolder(dir, remedy, finished)
+	s.previewsOf(dir, "!bulkhead "+remedy)
+	s.sync(dir)
+	s.expect(true, plannedCall)
+}
+
+func TestAllowInFolderGetsGeneratedRules(t *testing.T) {
+	s, dir := newShop(t), t.TempDir()
+	s.inFolder(dir, allowPlanned)
+	s.inFolder(dir, "protect -n shop --yes --accept traffic,start")
+	s.previewsOf(dir, "!you have allowed")
+	s.sync(dir)
+	s.expect(true, apiCall, plannedCall)
+	s.expect(false, strangerCall)
+}
+
+func TestPreviewsNameLiftedDenial(t *testing.T) {
+	s, dir := newShop(t), t.TempDir()
+	s.apply("enforce", nativePolicy("db", ingressOfDB))
+	s.inFolder(dir, allowPlanned)
+	s.previewsOf(dir, "!you have denied")
+	s.command("deny shop/api shop/db 7000")
+	s.previewsOf(dir, "allow "+plannedCall.String()+", which you have denied")
+}
+
+func TestPreviewsNameRuleForRefusedCall(t *testing.T) {
+	const remedy = "deny shop/api shop/db TCP/7000"
+	s, dir := newShop(t), t.TempDir()
+	s.command(allowPlanned)
+	s.saveActive(dir)
+	s.command(refusePlanned)
+	s.previewsOf(dir, "bulkhead "+remedy)
+
+	// The rule has had no effect so far, and gets one with the isolation.
+	s.sync(dir)
+	s.previewsOf(dir, "!you have denied")
+	s.writeByHand(dir, "all", defaultDeny)
+	s.previewsOf(dir, "bulkhead "+remedy)
+
+	s.inFolder(dir, remedy, "bulkhead policy delete", "db-from-api", finished)
+	s.check(s.client.DeletePolicy(t.Context(), "Policy", "shop", "db-from-api"))
+	s.sync(dir)
+	s.expect(false, plannedCall)
+}
+
+func TestUndoOfShadowsNamesTheirPromotion(t *testing.T) {
+	s := newShop(t)
+	s.apply("enforce", sameNamespace)
+	s.protect("", narrowShared, "undo 2")
+	const warning = "change 3 has promoted shadows of change 2"
+	if out, err := s.execute("", strings.Fields("undo 2 --dry-run")); err != nil || strings.Contains(out, "promoted") {
+		t.Errorf("before the promotion: got error %v and:\n%s", err, out)
+	}
+
+	s.protect("", "--yes", narrowed, "undo 3")
+	if out, err := s.execute("", strings.Fields("undo 2")); err != nil || strings.Count(out, warning) != 1 || !strings.Contains(out, "bulkhead undo 3") {
+		t.Errorf("got error %v, want %q once, and its undo, in:\n%s", err, warning, out)
+	}
+}
