@@ -124,7 +124,8 @@ func (w *world) wireHost(h *host) {
 	}
 }
 
-// wirePod gives a pod its namespace and a routed veth. Neighbours are static, so that no first packet waits.
+// wirePod gives a pod its namespace and a routed veth. Neighbours are static, so that no first packet waits. They replace
+// the entries that a stream to the former owner of the address may have caused by then.
 func (w *world) wirePod(p *pod) {
 	const hostMAC = "02:00:00:01:00:01"
 	h := p.host
@@ -137,9 +138,9 @@ func (w *world) wirePod(p *pod) {
 	for i, f := range w.families() {
 		gateway, addr := f.gateway(h), netip.PrefixFrom(p.addrs[i], f.bits)
 		outer = append(outer, fmt.Sprintf("addr add %s dev %s", gateway, p.veth), fmt.Sprintf("route replace %s dev %s", addr, p.veth),
-			fmt.Sprintf("neigh add %s lladdr %s dev %s", addr.Addr(), p.mac, p.veth))
+			fmt.Sprintf("neigh replace %s lladdr %s dev %s", addr.Addr(), p.mac, p.veth))
 		inner = append(inner, fmt.Sprintf("addr add %s dev eth0", addr), fmt.Sprintf("route add %s via %s dev eth0 onlink", f.everything, gateway),
-			fmt.Sprintf("neigh add %s lladdr %s dev eth0", gateway, hostMAC))
+			fmt.Sprintf("neigh replace %s lladdr %s dev eth0", gateway, hostMAC))
 	}
 	h.ip(outer...)
 	p.ip(inner...)
