@@ -9,6 +9,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/alert"
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/nodetest/fixture"
+	"github.com/bulkhead-firewall/bulkhead/internal/testkit/wait"
 )
 
 // TestClusterAlerts: what pods of one service do on two nodes is one message, each node lists it with what both saw, and
@@ -50,13 +51,16 @@ func TestClusterAlerts(t *testing.T) {
 		})
 	}
 	messages := 0
-	for _, n := range l.nodes {
-		text, err := os.ReadFile(n.dir + "/alerts.jsonl")
-		if err != nil && !os.IsNotExist(err) {
-			t.Fatal(err)
+	wait.Until(t, "the sinks, which follow the list", func() (any, bool) {
+		for _, n := range l.nodes {
+			text, err := os.ReadFile(n.dir + "/alerts.jsonl")
+			if err != nil && !os.IsNotExist(err) {
+				t.Fatal(err)
+			}
+			messages += strings.Count(string(text), "\n")
 		}
-		messages += strings.Count(string(text), "\n")
-	}
+		return messages, messages > 0
+	})
 	if messages != 1 {
 		t.Errorf("%d messages, want 1", messages)
 	}

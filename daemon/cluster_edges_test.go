@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/exposure"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/nodetest/fixture"
 )
 
@@ -97,6 +98,9 @@ func TestClusterLastUse(t *testing.T) {
 
 	before := time.Now()
 	a.n.must(web.reaches(cart.v4, 8080))
+
+	// No part is unused before a further call would have been recorded. That time would use up most of the wait below.
+	time.Sleep(exposure.UnseenUse)
 	var since time.Time
 	eventually(t, "the permission of web is unused", func() (err error) { since, err = unusedSince(); return err })
 	if since.Before(before) {

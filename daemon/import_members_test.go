@@ -33,6 +33,7 @@ func TestImportKeepsMemberRules(t *testing.T) {
 		}
 		return nil
 	})
+	eventually(t, "the allowed call", func() error { return staging.sees("shop/web shop/cart TCP/8080") })
 	export, err := staging.client.ExportEdges(ctx)
 	n.must(err)
 

@@ -167,6 +167,12 @@ func TestTrafficWhileDown(t *testing.T) {
 	if a.First.Before(before.Add(-time.Second)) || a.First.After(after.Add(time.Second)) {
 		t.Errorf("told as of %v; it was between %v and %v", a.First, before, after)
 	}
+	eventually(t, "both calls, which the alert does not wait for", func() error {
+		if got := d.edges(); got[missed].Count == 0 || got[denied].Denied == 0 {
+			return fmt.Errorf("got %+v", got)
+		}
+		return nil
+	})
 	edges := d.edges()
 	if edges[missed].Count != 1 || edges[denied].Denied == 0 {
 		t.Errorf("%s: %+v, %s: %+v", missed, edges[missed], denied, edges[denied])

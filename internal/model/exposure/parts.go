@@ -18,9 +18,9 @@ import (
 // DefaultIdle is how long a permission may be unused before it is offered for removal.
 const DefaultIdle = 30 * 24 * time.Hour
 
-// unseenUse is how long after its last record a call may go on without another. The kernel logs a call once a minute, and
+// UnseenUse is how long after its last record a call may go on without another. The kernel logs a call once a minute, and
 // a UDP flow bypasses the counters for 30 seconds at a time. The first use is always recorded immediately.
-const unseenUse = 90 * time.Second
+const UnseenUse = 90 * time.Second
 
 // part is one peer and one port of an Allow rule.
 type part struct {
@@ -289,7 +289,7 @@ func (s *survey) unusedSince(x *part, f *finding, lastOfRule time.Time, idle tim
 
 	// A job has shown that it does without the part only if it ran after the idle time had passed.
 	tooEarly := func(at time.Time) bool { return at.Sub(since) < idle }
-	mayContinue := s.Now.Sub(lastCall.Add(unseenUse)) < idle
+	mayContinue := s.Now.Sub(lastCall.Add(UnseenUse)) < idle
 	if tooEarly(s.Now) || mayContinue || slices.ContainsFunc(f.runs, tooEarly) {
 		return nil
 	}
