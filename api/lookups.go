@@ -27,6 +27,7 @@ type ServiceLookups struct {
 
 	Names     []string `json:"names,omitempty"`     // existing names that it looked up, and that no lasting dnsName rule has
 	Requested []string `json:"requested,omitempty"` // names that it looked up, and that a policy or shadow denies
+	Blocked   []string `json:"blocked,omitempty"`   // those of Requested to which policy denies every recorded call
 	Ruled     []string `json:"ruled,omitempty"`     // the patterns of its lasting dnsName rules
 }
 

@@ -32,6 +32,9 @@ func (r *Run) completeList(plan *Plan, row api.ServiceLookups, names []string, t
 		plan.Waitf("", "DNS stays open for %s: %s", r.Facts.Words.Name(row.Service), fmt.Sprintf(format, args...))
 	}
 
+	// A name whose calls are denied needs no decision: its lookup serves nothing, and it may be an attacker's.
+	row.Requested = slices.DeleteFunc(slices.Clone(row.Requested), func(name string) bool { return slices.Contains(row.Blocked, name) })
+
 	// A name that changes would be denied tomorrow. A list that is being tried raises the question only for new names.
 	patterns := wildcard.For(ordered.Union(names, row.Requested), wildcard.Many)
 	if tried {

@@ -38,6 +38,7 @@ func TestPlanLookups(t *testing.T) {
 		{"a public suffix as the answer", api.ServiceLookups{}, "", "*.github.io", []string{"wait", "anyone can register"}},
 		{"names that change while tried", api.ServiceLookups{Requested: cdn[:9]}, "app: site", "", []string{"wait", "*.cdn.example"}},
 		{"a record while tried", api.ServiceLookups{Requested: []string{"_x._tcp.a.example"}}, "app: site", "", []string{"wait", "=_x._tcp.a.example"}},
+		{"a denied call while tried", api.ServiceLookups{Requested: cdn[:9], Blocked: cdn[:9]}, "app: site", "", []string{"step lookups", "look up a.example]"}},
 		{"its answer", api.ServiceLookups{Requested: []string{"_x._tcp.a.example"}}, "app: site", "_x._tcp.a.example",
 			[]string{"step lookups", "a.example, _x._tcp.a.example"}},
 	} {

@@ -99,10 +99,11 @@ func (q *Service) Lookups(ctx context.Context) (api.Lookups, error) {
 		w := members[service][0]
 		row := lookupRow(current, w, nodes)
 		row.Ruled, row.Open = namedEgress(universe, lasting, w)
+		isBlocked := func(name string) bool { return blocked[impact.CalledName{Client: w.Service, Name: name}] }
 		row.Names = sortedWithout(row.Names, func(name string) bool {
-			return blocked[impact.CalledName{Client: w.Service, Name: name}] ||
-				slices.ContainsFunc(row.Ruled, func(pattern string) bool { return policy.MatchesName(pattern, name) })
+			return isBlocked(name) || slices.ContainsFunc(row.Ruled, func(pattern string) bool { return policy.MatchesName(pattern, name) })
 		})
+		row.Blocked = sortedWithout(slices.Clone(row.Requested), func(name string) bool { return !isBlocked(name) })
 		for _, member := range members[service] {
 			if _, answered := nodes[member.Node]; !answered && !member.Local && member.Node != "" && len(member.Addrs) > 0 {
 				row.Problem = "node " + member.Node + " did not answer, or runs no daemon that can filter lookups"
