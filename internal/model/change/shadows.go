@@ -72,8 +72,8 @@ func (e *Edit) Promote(key policy.Key) error {
 	if active, exists := e.Wanted[activeRef]; exists && active.From != state.SourceAPI {
 		return api.Errorf(api.Conflict, "%s is managed by %s; put the shadow's text there", activeRef, active.From)
 	}
-	if name, ok := strings.CutSuffix(key.Name, policy.ShadowSuffix); ok && key.Kind != policy.KindAddressGroup {
-		return api.Errorf(api.Conflict, "%s stands for the policy %s; apply it under that name", shadowRef, name)
+	if replaced, hasSuffix := state.ReplacedBy(key); hasSuffix {
+		return api.Errorf(api.Conflict, "%s stands for the policy %s; apply it under that name", shadowRef, replaced.Name)
 	}
 	enforced, err := enforce(shadow.Policy)
 	if err != nil {

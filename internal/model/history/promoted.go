@@ -3,12 +3,10 @@ package history
 import (
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/count"
-	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
 // Promotions returns a warning for each later change that has replaced shadows of the target by active policies. An undo
@@ -46,7 +44,6 @@ func (t *Target) Promotions() (warnings []string) {
 // replacedBy returns the policy that the shadow in a slot is to replace, or false if the slot is not that of a shadow.
 func replacedBy(slot string) (active state.PolicyRef, isShadow bool) {
 	ref, err := state.ParsePolicyRef(slot)
-	active.Key = ref.Key
-	active.Name, isShadow = strings.CutSuffix(ref.Name, policy.ShadowSuffix)
+	active.Key, isShadow = state.ReplacedBy(ref.Key)
 	return active, err == nil && (isShadow || ref.Shadow)
 }
