@@ -88,6 +88,9 @@ func (a *app) runUndo(cmd *cobra.Command, c *Change, out string) error {
 		if err := a.Print(nil, func() { a.printReversal(preview) }); err != nil {
 			return err
 		}
+	} else {
+		a.PrintCaveats(a.Err, preview.Risks, preview.Incomplete)
+		a.warn(preview.Warnings)
 	}
 
 	// The change that was shown is the one to revert, even if another has been made since.
