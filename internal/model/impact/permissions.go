@@ -161,6 +161,9 @@ func rowOf(u *effect.Universe, c timedChange) api.PermissionChange {
 	row := api.PermissionChange{Service: c.Subject.Name, Direction: c.Direction.String(), Peer: c.Peer.Name, Temporary: c.temporary}
 	row.Display.Peer = apirow.IfOther(c.Peer.DisplayName(u.Words), row.Peer)
 	row.Display.Except = effect.DisplayAll(u.Words, c.Except)
+	if i := slices.Index(row.Display.Except, row.Display.Peer); i >= 0 && c.Peer == u.Stranger { // on a host, both are "every container"
+		row.Display.Except[i] = "those of the namespace " + c.Except[i].Workload.Namespace
+	}
 	switch {
 	case c.Subject == u.Stranger:
 		row.Service = "pods of future namespaces"
