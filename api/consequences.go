@@ -16,7 +16,9 @@ type Consequence struct {
 const (
 	ConsequenceBreaks           = "breaks"            // an observed call is denied
 	ConsequenceBreaksLookup     = "breaks-lookup"     // an observed lookup that led to no call gets NXDOMAIN
+	ConsequenceBreaksPlanned    = "breaks-planned"    // a call that a user has allowed, and that has had no traffic, is denied
 	ConsequenceLiftsDenial      = "lifts-denial"      // policy allows a call that a user has denied
+	ConsequenceKeepsOpen        = "keeps-open"        // such a call passes because an end is open, and gets a rule there
 	ConsequenceIncomplete       = "incomplete"        // calls that are missing from the preview may be denied
 	ConsequenceEnforces         = "enforces"          // a service enters mode enforce
 	ConsequenceEndsEnforcement  = "ends-enforcement"  // a service leaves mode enforce

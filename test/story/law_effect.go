@@ -142,11 +142,12 @@ func (k *checker) printedIsTrue(t *turn, e effect, x call, direction string) {
 	rows := k.rowsFor(e, x, direction)
 	if isName(x.server) { // a row about addresses leaves the rules for names alone, and a connection also needs its lookup
 		gainsAddress := func(row permissionChange) bool { return isRange(row.Peer) && hasPort(row.Gains, x) }
-		if after == yes && (slices.ContainsFunc(rows, gainsAddress) || x.byName() && k.isInAllowedRange(x)) {
-			return // a rule for addresses allows the call, even if its name loses a rule
+		if after == yes && slices.ContainsFunc(rows, gainsAddress) {
+			return // a new rule for addresses allows the call, even if its name loses a rule
 		}
-		if after == yes && direction == "egress" && k.hasAllowedTarget(x) && !k.shows(e, x, direction, true) {
-			return // so does a rule for the target of an alias
+		if after == yes && direction == "egress" && !k.shows(e, x, direction, true) && x.byName() && (k.isInAllowedRange(x) || k.hasAllowedTarget(x)) {
+			k.stayingIsNamed(t, rows, x)
+			return
 		}
 		rows = filter(rows, func(row permissionChange) bool {
 			matches, _ := path.Match(row.Peer, x.server)
@@ -162,6 +163,21 @@ func (k *checker) printedIsTrue(t *turn, e effect, x call, direction string) {
 		after = k.inSecondFamily(x).at(direction)
 	}
 	k.require(t, "untrue-"+k.kindOf(x), !printed.differs(after), "the %s of %v is allowed: %s; the effect is %s", direction, x, after, e)
+}
+
+// stayingIsNamed requires a warning if a preview shows a loss for the name of a call that another rule keeps allowed. A call
+// that was never made is unknown to it.
+func (k *checker) stayingIsNamed(t *turn, rows []permissionChange, x call) {
+	losesName := func(row permissionChange) bool {
+		matches, _ := path.Match(row.Peer, x.server)
+		return matches && hasPort(row.Loses, x) && !row.Temporary
+	}
+	preview := t.command.preview
+	if preview == nil || !slices.ContainsFunc(rows, losesName) || !k.wasTried(x) || !k.everPassed[x] || k.temporary {
+		return
+	}
+	named := slices.ContainsFunc(preview.Warnings, func(w string) bool { return mentions(w, x.server) && strings.Contains(w, "stays allowed") })
+	k.require(t, "stays-"+k.kindOf(x), named, "%v loses its rule and stays allowed; the warnings are %q", x, preview.Warnings)
 }
 
 // hasAllowedTarget reports whether a call is to an alias, and a rule allows its client to call the target.

@@ -21,20 +21,25 @@ var intents = struct{ policies, modes, reversal impact.Kinds }{
 		api.ConsequenceEnforces:        impact.Own,
 		api.ConsequenceEndsEnforcement: impact.Own,
 		api.ConsequenceLiftsDenial:     impact.Anywhere,
+		api.ConsequenceKeepsOpen:       impact.Anywhere,
+		api.ConsequenceBreaksPlanned:   impact.Anywhere,
 	}),
 }
 
-func withCommon(kinds impact.Kinds) impact.Kinds {
-	maps.Copy(kinds, impact.Kinds{
+// withCommon returns the intents that all commands share, extended by those of one kind.
+func withCommon(own impact.Kinds) impact.Kinds {
+	kinds := impact.Kinds{
 		api.ConsequenceIsolates:         impact.Anywhere,
 		api.ConsequenceRestrictsLookups: impact.Anywhere,
 		api.ConsequenceClosesNode:       impact.Anywhere,
 		api.ConsequenceOpensNode:        impact.Latent,
 		api.ConsequenceBreaks:           impact.Latent,
+		api.ConsequenceBreaksPlanned:    impact.Latent,
 		api.ConsequenceIncomplete:       impact.Latent,
 		api.ConsequenceEndsIsolation:    impact.Latent,
 		api.ConsequenceOpensLookups:     impact.Latent,
-	})
+	}
+	maps.Copy(kinds, own)
 	return kinds
 }
 

@@ -76,6 +76,74 @@ func TestPreviewsNameRuleForRefusedCall(t *testing.T) {
 	s.expect(false, plannedCall)
 }
 
+// askedAndWarned requires that a command asks about a consequence on a terminal, and that a script gets only a warning.
+func (s *scene) askedAndWarned(line, question, warning string) {
+	s.t.Helper()
+	if out, err := s.execute("n\n", strings.Fields(line)); err == nil || !strings.Contains(out+err.Error(), question) {
+		s.t.Errorf("%s: got error %v, want the question %q in:\n%s", line, err, question, out)
+	}
+	if out, err := s.execute("", strings.Fields(line)); err != nil || !strings.Contains(out, warning) {
+		s.t.Errorf("%s: got error %v, want success and %q in:\n%s", line, err, warning, out)
+	}
+}
+
+func TestCuttingAllowedCallAsks(t *testing.T) {
+	question := "deny " + plannedCall.String() + ", which you have allowed"
+	const remedy = "bulkhead allow shop/api shop/db TCP/7000"
+
+	t.Run("by a policy", func(t *testing.T) {
+		s, dir := newShop(t), t.TempDir()
+		s.apply("enforce", nativePolicy("db", ingressOfDB))
+		s.command(allowPlanned)
+		s.writeByHand(dir, "db", ingressOfDB)
+		s.askedAndWarned("policy apply -f "+dir, question, remedy)
+		s.expect(false, plannedCall)
+
+		s.command(strings.TrimPrefix(remedy, "bulkhead "))
+		s.expect(true, plannedCall)
+	})
+
+	t.Run("by a mode", func(t *testing.T) {
+		s, dir := newShop(t), t.TempDir()
+		s.inFolder(dir, allowPlanned)
+		s.writeByHand(dir, "db", ingressOfDB)
+		if out, err := s.execute("n\n", []string{"policy", "apply", "-f", dir, "--mode", "alert"}); err != nil {
+			t.Fatalf("got error %v, want no question while nothing is blocked:\n%s", err, out)
+		}
+		s.askedAndWarned("mode shop/db enforce", question, remedy)
+	})
+}
+
+func TestUndoOfAllowAsksNothing(t *testing.T) {
+	s := newShop(t)
+	s.apply("enforce", nativePolicy("db", ingressOfDB))
+	s.command(allowPlanned)
+	if out, err := s.execute("n\n", []string{"undo"}); err != nil || strings.Contains(out, "you have allowed") {
+		t.Errorf("got error %v, want neither a question nor a risk in:\n%s", err, out)
+	}
+	s.expect(false, plannedCall)
+}
+
+func TestKeepingRefusedCallOpenAsks(t *testing.T) {
+	s, dir := newShop(t), t.TempDir()
+	s.command(allowPlanned)
+	s.command(refusePlanned)
+	s.writeByHand(dir, "db", selectsDB+", ingress: [{}]")
+	s.askedAndWarned("policy apply -f "+dir, "although you have denied it", "bulkhead deny shop/api shop/db TCP/7000")
+}
+
+func TestStepNamesRuleForRefusedCall(t *testing.T) {
+	const remedy = "deny shop/api shop/db TCP/7000"
+	s := newShop(t)
+	s.command(allowPlanned)
+	s.command(refusePlanned)
+	s.apply("", nativePolicy("copy", selectsDB+", isolate: false, ingress: [{ports: [{port: 7000}]}]"))
+
+	s.protect("", "--yes shop/db", "keeps: "+plannedCall.String()+", which you have denied")
+	s.command(remedy)
+	s.expect(false, plannedCall)
+}
+
 func TestUndoOfShadowsNamesTheirPromotion(t *testing.T) {
 	s := newShop(t)
 	s.apply("enforce", sameNamespace)

@@ -91,7 +91,7 @@ var rows = map[string]row{
 		s.apply("", nativePolicy("tick", "podSelector: {matchLabels: {app: none}}")) // a change evaluates the rules that expire
 	}},
 
-	"policy apply": {mode: "enforce", spec: exactDB, command: "policy apply -f next.yaml", heldBy: []situation{missingNode, carriedMode, stoppedJob}},
+	"policy apply": {mode: "enforce", spec: exactDB, command: "policy apply -f next.yaml", heldBy: []situation{missingNode, carriedMode, stoppedJob, unusedCall}},
 	"mode enforce": {mode: "alert", spec: exactDB, command: "mode shop/db enforce", heldBy: []situation{missingNode, follower}},
 	"mode alert":   {mode: "enforce", spec: exactDB, command: "mode shop/db alert", heldBy: []situation{follower}, lowers: true},
 	"undo": {mode: "alert", spec: exactDB, command: "undo", heldBy: []situation{follower}, lowers: true, prepare: func(s *scene) {
@@ -114,7 +114,7 @@ func TestEveryActionHasRow(t *testing.T) {
 
 func TestConsequences(t *testing.T) {
 	t.Chdir(t.TempDir())
-	next := nativePolicy("rules", selectsDB+", policyTypes: [Ingress, Egress], egress: [{ports: [{port: 9000}]}], "+fromAPI)
+	next := nativePolicy("rules", selectsDB+", policyTypes: [Ingress, Egress], "+fromAPI)
 	if err := os.WriteFile("next.yaml", []byte(next), 0o644); err != nil {
 		t.Fatal(err)
 	}
@@ -134,7 +134,10 @@ func checkCell(t *testing.T, action rollout.Action, r row, with situation) {
 		t.Fatalf("got taken %t, want held back %t:\n%s", taken, held, out)
 	}
 	if !taken {
-		cause := map[situation]string{missingNode: "elsewhere", follower: "shop/admin", carriedMode: "end the enforcement", stoppedJob: "shop/backup"}
+		cause := map[situation]string{
+			missingNode: "elsewhere", follower: "shop/admin", carriedMode: "end the enforcement", stoppedJob: "shop/backup",
+			unusedCall: "deny " + allowedCall.String() + ", which you have allowed",
+		}
 		if !strings.Contains(out, cause[with]) {
 			t.Errorf("want the cause %q in:\n%s", cause[with], out)
 		}

@@ -7,7 +7,6 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
-	"github.com/bulkhead-firewall/bulkhead/internal/model/impact"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/rollout"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/proposal"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
@@ -28,16 +27,30 @@ func (r *run) printStep(step *rollout.Step) {
 	for _, line := range step.Scope {
 		out.Item(indent+"scope: ", "%s", line)
 	}
-	for _, c := range impact.OfKind(step.Consequences, api.ConsequenceLiftsDenial) {
-		out.Warning(indent+"lifts: ", "your denial of %s", rollout.EdgeText(r.env.ShowEdge(*c.Call)))
-	}
-	for _, c := range impact.OfKind(step.Consequences, api.ConsequenceBreaksLookup) {
-		out.Warning(indent+"stops: ", "%s", rollout.EdgeText(r.env.ShowEdge(*c.Call)))
-	}
+	r.printAffectedCalls(step)
 	for _, risk := range step.Risks {
 		out.Warning(indent+"risk: ", "%s", r.RiskText(risk))
 	}
 	r.printAccepted(step)
+}
+
+// printAffectedCalls names the decisions that a step overrides, and the lookups that it stops.
+func (r *run) printAffectedCalls(step *rollout.Step) {
+	for _, c := range step.Consequences {
+		if c.Call == nil || c.Latent {
+			continue
+		}
+		switch call := rollout.EdgeText(r.env.ShowEdge(*c.Call)); c.Kind {
+		case api.ConsequenceLiftsDenial:
+			r.out().Warning(indent+"lifts: ", "your denial of %s", call)
+		case api.ConsequenceKeepsOpen:
+			r.out().Warning(indent+"keeps: ", "%s, which you have denied, by the rule %s", call, quote.Text(c.Cause))
+		case api.ConsequenceBreaksPlanned:
+			r.out().Warning(indent+"stops: ", "%s, which you have allowed", call)
+		case api.ConsequenceBreaksLookup:
+			r.out().Warning(indent+"stops: ", "%s", call)
+		}
+	}
 }
 
 // printReplaced names the separate policies that first policies replace.

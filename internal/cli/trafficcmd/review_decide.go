@@ -8,6 +8,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/apirow"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/rollout"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
@@ -66,7 +67,7 @@ func (a *app) decide(decision, short string) *cobra.Command {
 
 // printNextStep names the step that puts a decision into effect, because a decision changes no verdict.
 func (a *app) printNextStep(e api.HeldEdge, edited bool) {
-	call := rollout.CallOf(e.Edge).Shown(a.ShowService)
+	call := apirow.CallOf(e.Edge).Shown(a.ShowService)
 	switch accepted := e.State == "accepted"; {
 	case accepted && e.Rule != "":
 		fmt.Fprintf(a.Out, "  the rule %s still denies it; see: %s\n", quote.Text(e.Rule), command.Explain(call))

@@ -4,13 +4,28 @@ package apirow
 import (
 	"errors"
 	"fmt"
+	"net/netip"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/count"
 	"github.com/bulkhead-firewall/bulkhead/policy/simulate"
 )
+
+// ByName replaces the address of an outside server by its name, so that a decision does not cover other names of the address.
+func ByName(e api.Edge) api.Edge {
+	if _, err := netip.ParseAddr(e.Server); err == nil && len(e.Names) > 0 {
+		e.Server = e.Names[0]
+	}
+	return e
+}
+
+// CallOf names an edge in a command.
+func CallOf(e api.Edge) command.Call {
+	return command.Call{Client: e.Client, Server: ByName(e).Server, Protocol: e.Protocol, Port: e.Port}
+}
 
 // Edge converts an edge for the API.
 func Edge(e *flow.Edge) api.Edge {

@@ -2,7 +2,6 @@ package impact
 
 import (
 	"fmt"
-	"net/netip"
 	"strings"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
@@ -10,7 +9,6 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/directory"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/apirow"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/change"
-	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
 // Consequences returns those of a preview. For an older daemon, which does not list them, it returns the ones that the
@@ -45,24 +43,6 @@ func ofCalls(p *api.Preview) (out []api.Consequence) {
 	return out
 }
 
-// liftedDenials returns a consequence for each call that a user has denied, and that the next policies allow again.
-func (c *comparison) liftedDenials() (out []api.Consequence) {
-	for i := range c.Refused {
-		e := &c.Refused[i]
-		seen, row := c.Resolve(e), apirow.Edge(e)
-		before, _, known := c.now.Strictest(&seen)
-		after, _, _ := c.next.Strictest(&seen)
-		if known && before.Verdict != policy.Allow && after.Verdict == policy.Allow {
-			rule := after.Ingress.Rule
-			if before.Egress.Verdict != policy.Allow {
-				rule = after.Egress.Rule
-			}
-			out = append(out, api.Consequence{Kind: api.ConsequenceLiftsDenial, Call: &row, Cause: rule})
-		}
-	}
-	return out
-}
-
 // Describe returns a consequence as the end of a sentence such as "the change would ...". show returns the name to print
 // for a service or another end.
 func Describe(c api.Consequence, show func(string) string) string {
@@ -72,8 +52,12 @@ func Describe(c api.Consequence, show func(string) string) string {
 		return "break " + callText(*c.Call, show)
 	case api.ConsequenceBreaksLookup:
 		return "stop " + show(c.Call.Client) + " from looking up " + c.Call.Server
+	case api.ConsequenceBreaksPlanned:
+		return "deny " + callText(*c.Call, show) + ", which you have allowed"
 	case api.ConsequenceLiftsDenial:
 		return "allow " + callText(*c.Call, show) + ", which you have denied"
+	case api.ConsequenceKeepsOpen:
+		return "allow " + callText(*c.Call, show) + " by the rule " + c.Cause + ", although you have denied it"
 	case api.ConsequenceIncomplete:
 		return "rely on an incomplete preview: " + c.Cause
 	case api.ConsequenceEnforces:
@@ -94,9 +78,7 @@ func Describe(c api.Consequence, show func(string) string) string {
 
 // callText names an outside server as the commands for its call do.
 func callText(e api.Edge, show func(string) string) string {
-	if _, err := netip.ParseAddr(e.Server); err == nil && len(e.Names) > 0 {
-		e.Server = e.Names[0]
-	}
+	e = apirow.ByName(e)
 	e.Client, e.Server = show(e.Client), show(e.Server)
 	return apirow.NameOfRow(&e)
 }

@@ -3,58 +3,86 @@ package impact
 import (
 	"fmt"
 
-	"github.com/bulkhead-firewall/bulkhead/flow"
+	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/directory"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/apirow"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/change"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// A decision on a call at an open end may have no rule, so a policy that is written by hand can contradict it without
-// changing the verdict of any observed call.
+// A change can contradict a user's decision on a call without changing the verdict of any observed call: an allowed call may
+// have had no traffic yet, and a decision at an open end may have no rule.
 
-// plannedRisks describes the calls that a user has allowed before they had traffic, and that would be denied.
-func (c *comparison) plannedRisks() (out []string) {
+// brokenPlans returns a consequence for each call that a user has allowed before it had traffic, and that would be denied.
+func (c *comparison) brokenPlans() (out []api.Consequence) {
 	for i := range c.Planned {
-		if e := &c.Planned[i]; c.beginsToDeny(e) {
-			out = append(out, fmt.Sprintf("%s: you have allowed this call, which has had no traffic yet; "+
-				"to keep it, allow it again once this change is applied or, with --out, in your folder: %s", c.edgeText(e), command.Allow(c.call(e))))
+		e := &c.Planned[i]
+		if after, outcome, begins := c.newDenial(e); begins {
+			cause := after.Ingress.Reason
+			if after.Egress.Verdict == policy.Deny {
+				cause = after.Egress.Reason
+			}
+			row := apirow.Edge(e)
+			out = append(out, api.Consequence{Kind: api.ConsequenceBreaksPlanned, Call: &row, Cause: cause, Latent: outcome != policy.Deny})
 		}
 	}
 	return out
 }
 
-// keptOpen returns a warning for each refused call that passes so far only because an end is open, and that a rule of the
-// next policies keeps open. If the call is denied so far, the change lifts that denial instead.
-func (c *comparison) keptOpen() (out []string) {
+// overriddenDenials returns a consequence for each call that a user has denied, and that a rule of the next policies begins
+// to allow.
+func (c *comparison) overriddenDenials() (out []api.Consequence) {
 	getsRule := func(was, is policy.SideDecision) bool {
 		return is.By != (policy.Key{}) && !was.Isolated && (was.Rule == "" || is.Isolated)
 	}
-	for i := 0; i < len(c.Refused) && len(out) < change.MaxWarnings; i++ {
+	for i := range c.Refused {
 		e := &c.Refused[i]
-		if c.namespace != "" && isOutside(e.Key, c.namespace) {
-			continue
-		}
 		seen := c.Resolve(e)
 		before, _, known := c.now.Strictest(&seen)
 		after, _, _ := c.next.Strictest(&seen)
-		if !known || before.Verdict != policy.Allow || after.Verdict != policy.Allow {
+		if !known || after.Verdict != policy.Allow {
 			continue
 		}
 
-		for _, d := range []policy.Direction{policy.Ingress, policy.Egress} {
-			if getsRule(before.Side(d), after.Side(d)) {
-				out = append(out, fmt.Sprintf("you have denied %s, but %s would allow it; to deny it afterwards or, with --out, in your folder: %s",
-					c.edgeText(e), after.Side(d).By, command.Deny(c.call(e))))
-				break
-			}
+		row := apirow.Edge(e)
+		add := func(kind string, at policy.SideDecision) {
+			out = append(out, api.Consequence{Kind: kind, Call: &row, Cause: at.Rule})
+		}
+		switch {
+		case before.Egress.Verdict != policy.Allow:
+			add(api.ConsequenceLiftsDenial, after.Egress)
+		case before.Verdict != policy.Allow:
+			add(api.ConsequenceLiftsDenial, after.Ingress)
+		case getsRule(before.Ingress, after.Ingress):
+			add(api.ConsequenceKeepsOpen, after.Ingress)
+		case getsRule(before.Egress, after.Egress):
+			add(api.ConsequenceKeepsOpen, after.Egress)
 		}
 	}
 	return out
 }
 
-// call names an edge in a command.
-func (c *comparison) call(e *flow.Edge) command.Call {
-	call := command.Call{Client: e.Client.String(), Server: e.Server.String(), Protocol: e.Protocol.String(), Port: e.Port}
-	return call.Shown(directory.WordsOf(c.View).Name)
+// afterwards says where a command helps that would change nothing before the previewed change.
+const afterwards = "afterwards or, with --out, in your folder"
+
+// plannedRisks describes the result of brokenPlans.
+func (c *comparison) plannedRisks(broken []api.Consequence) (out []string) {
+	words := directory.WordsOf(c.View)
+	for _, x := range broken {
+		out = append(out, fmt.Sprintf("you have allowed %s, which has had no traffic yet and would be denied; to allow it again %s: %s",
+			callText(*x.Call, words.End), afterwards, command.Allow(apirow.CallOf(*x.Call).Shown(words.Name))))
+	}
+	return out
+}
+
+// keptOpenWarnings describes the consequences that keep a denied call open.
+func (c *comparison) keptOpenWarnings(list []api.Consequence) (out []string) {
+	words := directory.WordsOf(c.View)
+	list = OfKind(list, api.ConsequenceKeepsOpen)
+	for _, x := range list[:min(len(list), change.MaxWarnings)] {
+		out = append(out, fmt.Sprintf("you have denied %s, but %s would allow it; to deny it %s: %s",
+			callText(*x.Call, words.End), x.Cause, afterwards, command.Deny(apirow.CallOf(*x.Call).Shown(words.Name))))
+	}
+	return out
 }

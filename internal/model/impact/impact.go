@@ -96,18 +96,18 @@ func WithReport(p *change.Plan, ev *Evidence, namespace string) (api.Preview, si
 	out.Modes, out.DisplayModes = p.Result.Modes, p.Result.DisplayModes
 	out.ModeServices = servicesWithNewMode(p)
 	out.Incomplete = ev.Gaps
-	lookups := c.brokenLookups()
+	lookups, plans := c.brokenLookups(), c.brokenPlans()
 	if CanDeny(p) {
-		out.Risks = c.risks(lookups)
+		out.Risks = c.risks(lookups, plans)
 		out.Enforced = anyService(p, c.namespace, func(s identity.Service) bool { return p.Modes.Of(s) == policy.Enforce })
 	}
 
-	out.Consequences = slices.Concat(ofCalls(&out), lookups, c.liftedDenials(), OfServices(p, c.namespace))
+	out.Consequences = slices.Concat(ofCalls(&out), lookups, plans, c.overriddenDenials(), OfServices(p, c.namespace))
 	for _, x := range OfKind(out.Consequences, api.ConsequenceEnforces) {
 		out.NewlyEnforced = append(out.NewlyEnforced, x.Service)
 	}
 	out.Warnings, out.Opened = OpeningWarnings(out.Consequences, base.View)
-	out.Warnings = slices.Concat(out.Warnings, p.Result.Warnings, c.keptOpen(), c.notReady())
+	out.Warnings = slices.Concat(out.Warnings, p.Result.Warnings, c.keptOpenWarnings(out.Consequences), c.stillPassing(), c.notReady())
 	return out, c.report
 }
 
@@ -137,22 +137,28 @@ func (c *comparison) compare(base *state.State) (edges api.Preview, frames []api
 
 // limitTo removes the evidence that does not concern a namespace.
 func (c *comparison) limitTo(namespace string) {
-	outside := func(k flow.Key) bool { return isOutside(k, namespace) }
 	c.namespace = namespace
-	c.Unseen = slices.DeleteFunc(slices.Clone(c.Unseen), func(d declared.Dependency) bool { return outside(d.Key) })
-	c.Planned = slices.DeleteFunc(slices.Clone(c.Planned), func(e flow.Edge) bool { return outside(e.Key) })
+	c.Unseen = slices.DeleteFunc(slices.Clone(c.Unseen), func(d declared.Dependency) bool { return isOutside(d.Key, namespace) })
+	c.Edges, c.Planned, c.Refused = c.within(c.Edges), c.within(c.Planned), c.within(c.Refused)
+}
+
+// within returns the edges that concern the namespace of the preview. Edges are large, so it copies only those.
+func (c *comparison) within(all []flow.Edge) []flow.Edge {
 	var related []int
-	for i := range c.Edges {
-		if e := &c.Edges[i]; !outside(e.Key) || c.resolvesInto(namespace, e) {
+	for i := range all {
+		if e := &all[i]; !isOutside(e.Key, c.namespace) || c.resolvesInto(c.namespace, e) {
 			related = append(related, i)
 		}
 	}
-	if all := c.Edges; len(related) < len(all) {
-		c.Edges = make([]flow.Edge, len(related))
-		for to, from := range related {
-			c.Edges[to] = all[from]
-		}
+	if len(related) == len(all) {
+		return all
 	}
+
+	out := make([]flow.Edge, len(related))
+	for to, from := range related {
+		out[to] = all[from]
+	}
+	return out
 }
 
 // isOutside reports whether neither end of an edge is a service of a namespace.

@@ -16,9 +16,9 @@ import (
 )
 
 // risks describes what a change would begin to deny, apart from the observed calls.
-func (c *comparison) risks(lookups []api.Consequence) []string {
+func (c *comparison) risks(lookups, plans []api.Consequence) []string {
 	edges := flow.Resolve(c.Edges, c.View)
-	out := slices.Concat(c.Unread, c.plannedRisks(), c.dependencyRisks(),
+	out := slices.Concat(c.Unread, c.plannedRisks(plans), c.dependencyRisks(),
 		c.portRisks(edges), c.addressRisks(edges), c.upstreamRisks(edges), c.lookupRisks(lookups))
 	if more := len(out) - change.MaxWarnings; more > 0 {
 		out = append(out[:change.MaxWarnings], fmt.Sprintf("and %d more; see: bulkhead review", more))
@@ -108,9 +108,15 @@ func (c *comparison) upstreamRisks(edges []flow.Edge) (out []string) {
 	return out
 }
 
-// beginsToDeny reports whether the next policies or modes deny an edge that the current ones do not. An unknown
-// client is represented by an outside address.
+// beginsToDeny reports whether the next policies or modes deny an edge that the current ones do not.
 func (c *comparison) beginsToDeny(e *flow.Edge) bool {
+	_, _, begins := c.newDenial(e)
+	return begins
+}
+
+// newDenial is like beginsToDeny, and also returns the next decision and its outcome in the next modes. An unknown client is
+// represented by an outside address.
+func (c *comparison) newDenial(e *flow.Edge) (_ policy.Decision, outcome policy.Verdict, begins bool) {
 	seen := c.Resolve(e)
 	if len(seen.Clients) == 0 {
 		seen.Clients = []identity.Peer{{Addr: directory.SomeWorld}}
@@ -119,5 +125,5 @@ func (c *comparison) beginsToDeny(e *flow.Edge) bool {
 	after, outcomeAfter, ok := c.next.Strictest(&seen)
 	newlyDenied := after.Verdict == policy.Deny && before.Verdict != policy.Deny
 	newlyBlocked := outcomeAfter == policy.Deny && outcomeBefore != policy.Deny
-	return ok && (newlyDenied || newlyBlocked)
+	return after, outcomeAfter, ok && (newlyDenied || newlyBlocked)
 }

@@ -19,7 +19,9 @@ type definition struct {
 const (
 	breaks           = api.ConsequenceBreaks
 	breaksLookup     = api.ConsequenceBreaksLookup
+	breaksPlanned    = api.ConsequenceBreaksPlanned
 	liftsDenial      = api.ConsequenceLiftsDenial
+	keepsOpen        = api.ConsequenceKeepsOpen
 	incomplete       = api.ConsequenceIncomplete
 	enforces         = api.ConsequenceEnforces
 	endsEnforcement  = api.ConsequenceEndsEnforcement
@@ -35,23 +37,30 @@ const (
 )
 
 // actions defines every action. One that blocks nothing may have an incomplete preview. One that carries out an answer or
-// a trial may lift a denial, which its step then names. A latent break needs its decision when its service is enforced.
+// a trial may override an earlier decision, which its step then names. A latent break needs its decision when its service is
+// enforced.
 var actions = map[Action]definition{
-	Update: {intends: impact.Kinds{incomplete: anywhere, liftsDenial: anywhere}},
-	Revise: {intends: impact.Kinds{isolates: selected, breaks: latent, liftsDenial: anywhere}},
+	Update: {intends: impact.Kinds{incomplete: anywhere, liftsDenial: anywhere, keepsOpen: anywhere}},
+	Revise: {intends: impact.Kinds{isolates: selected, breaks: latent, breaksPlanned: anywhere, liftsDenial: anywhere, keepsOpen: anywhere}},
 	Try: {
-		intends: impact.Kinds{isolates: selected, endsEnforcement: own, breaks: latent, incomplete: anywhere, liftsDenial: anywhere},
-		mode:    alertMode, stage: Alert, next: Enforce,
+		intends: impact.Kinds{
+			isolates: selected, endsEnforcement: own, incomplete: anywhere,
+			breaks: latent, breaksPlanned: latent, liftsDenial: anywhere, keepsOpen: anywhere,
+		},
+		mode: alertMode, stage: Alert, next: Enforce,
 	},
 	TryShadow: {intends: impact.Kinds{incomplete: anywhere}, shadows: true, stage: Shadow, next: Promote},
 	Enforce:   {intends: impact.Kinds{enforces: own}, mode: enforceMode, stage: Enforced},
-	Promote:   {intends: impact.Kinds{isolates: selected, breaks: latent, liftsDenial: anywhere}, stage: Enforced},
-	Close:     {intends: impact.Kinds{enforces: anywhere, isolates: anywhere, breaks: latent}}, // its policy selects only its scope
-	Routes:    {intends: impact.Kinds{incomplete: anywhere}},
-	Prune:     {intends: impact.Kinds{}},
+	Promote: {
+		intends: impact.Kinds{isolates: selected, breaks: latent, breaksPlanned: latent, liftsDenial: anywhere, keepsOpen: anywhere},
+		stage:   Enforced,
+	},
+	Close:  {intends: impact.Kinds{enforces: anywhere, isolates: anywhere, breaks: latent, breaksPlanned: latent}}, // its policy selects only its scope
+	Routes: {intends: impact.Kinds{incomplete: anywhere}},
+	Prune:  {intends: impact.Kinds{breaksPlanned: anywhere}}, // such a call is unused
 
 	TryNarrow: {intends: impact.Kinds{incomplete: anywhere}, shadows: true},
-	Narrow:    {intends: impact.Kinds{isolates: selected, endsIsolation: selected, liftsDenial: anywhere}},
+	Narrow:    {intends: impact.Kinds{isolates: selected, endsIsolation: selected, liftsDenial: anywhere, keepsOpen: anywhere}},
 	Discard:   {intends: impact.Kinds{incomplete: anywhere}, shadows: true},
 
 	TryLookups:      {intends: impact.Kinds{incomplete: anywhere}, shadows: true},
@@ -60,7 +69,7 @@ var actions = map[Action]definition{
 	TryNode:   {intends: impact.Kinds{incomplete: anywhere}, shadows: true},
 	CloseNode: {intends: impact.Kinds{closesNode: selected}},
 
-	StartTrial: {intends: impact.Kinds{incomplete: anywhere, liftsDenial: anywhere}},
+	StartTrial: {intends: impact.Kinds{incomplete: anywhere, liftsDenial: anywhere, keepsOpen: anywhere}},
 	EndTrial:   {intends: impact.Kinds{incomplete: anywhere}},
 }
 

@@ -2,12 +2,12 @@ package rollout
 
 import (
 	"fmt"
-	"net/netip"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/apirow"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/declared"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
@@ -224,10 +224,8 @@ func (f *Facts) hasOwnRules(service string) bool {
 	})) > 0
 }
 
-// byName replaces the address of an outside host by its name, so that a decision does not cover other names of the address.
+// byName is [apirow.ByName] for an edge in review.
 func byName(e api.HeldEdge) api.HeldEdge {
-	if _, err := netip.ParseAddr(e.Server); err == nil && len(e.Names) > 0 {
-		e.Server = e.Names[0]
-	}
+	e.Edge = apirow.ByName(e.Edge)
 	return e
 }

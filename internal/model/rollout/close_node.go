@@ -9,6 +9,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/apirow"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/permit"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
@@ -165,7 +166,7 @@ func (r *Run) describeClosing(step *Step, x api.NodeClosing) {
 	}
 	if step.Action == TryNode {
 		for _, c := range x.Undecided {
-			call := CallOf(api.Edge{Client: c.Client, Server: c.Server, Protocol: c.Protocol, Port: c.Port}).Shown(words.End)
+			call := apirow.CallOf(api.Edge{Client: c.Client, Server: c.Server, Protocol: c.Protocol, Port: c.Port}).Shown(words.End)
 			step.Risks = append(step.Risks, terminal.Textf("%s → %s %s/%d was not learned, so the next step needs: %s; or: %s",
 				words.Node(), name, c.Protocol, c.Port, command.Allow(call).Out(r.Opts.Out), command.Deny(call).Out(r.Opts.Out)).String())
 		}

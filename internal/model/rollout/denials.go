@@ -8,6 +8,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/internal/directory"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/apirow"
 	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/count"
@@ -114,7 +115,7 @@ func (f *Facts) decisions(e api.HeldEdge, o *Options) []string {
 // AllowCommand returns the command that allows a connection in review, with all ports that its decision covers.
 // show returns the name to print for a service.
 func AllowCommand(e api.HeldEdge, show func(string) string) command.Command {
-	call := CallOf(e.Edge).Shown(show)
+	call := apirow.CallOf(e.Edge).Shown(show)
 	if e.Pool != nil {
 		call.Port, call.EndPort = e.Pool.First, e.Pool.Last
 	}

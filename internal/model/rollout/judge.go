@@ -58,7 +58,8 @@ func (r *Run) Unintended(ctx context.Context, step *Step, p api.Preview) []api.C
 			wasAccepted := slices.ContainsFunc(step.accepted, func(o api.Consequence) bool {
 				return o.Kind == c.Kind && (c.Call == nil || SameEdge(*o.Call, *c.Call))
 			})
-			return wasAccepted || (step.expects != nil && step.expects(c)) || (c.Kind == breaks && r.decidedAgainst(ctx, *c.Call))
+			isAnswered := (c.Kind == breaks || c.Kind == breaksPlanned) && r.decidedAgainst(ctx, *c.Call)
+			return wasAccepted || isAnswered || (step.expects != nil && step.expects(c))
 		},
 	})
 }

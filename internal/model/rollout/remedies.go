@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/apirow"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/impact"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
@@ -25,12 +26,16 @@ func (r *Run) blockerFor(step *Step, service string, c api.Consequence) Blocker 
 			c.Cause = "only the wider rules allow it"
 		}
 		return Blocker{Risk: RiskBreaks, Reason: "the step would " + would + ": " + c.Cause, Commands: r.breakRemedies(step, *c.Call), Edge: *c.Call}
+	case breaksPlanned:
+		return Blocker{Risk: RiskBreaks, Reason: "the step would " + would + ": " + c.Cause, Commands: r.breakRemedies(step, *c.Call)}
 	case breaksLookup:
 		return Blocker{Risk: RiskBreaks, Reason: "the step would " + quote.Text(would), Commands: r.lookupRemedies(step, *c.Call)}
 	case incomplete:
 		return Blocker{Risk: RiskIncomplete, Reason: "the preview is incomplete: " + c.Cause}
 	case liftsDenial:
 		b.Commands = []string{command.Allow(f.Call(*c.Call)).Out(r.Opts.Out).String()}
+	case keepsOpen:
+		b.Commands = []string{command.Deny(f.Call(*c.Call)).Out(r.Opts.Out).String(), command.Allow(f.Call(*c.Call)).Out(r.Opts.Out).String()}
 	case enforces:
 		b.Reason += ", which has no mode of its own; protect it too, or give it one"
 		b.Commands = []string{command.Mode(other, cmp.Or(f.ModeOf(c.Service).Mode, alertMode)).String()}
@@ -53,7 +58,7 @@ func (r *Run) blockerFor(step *Step, service string, c api.Consequence) Blocker 
 // breakRemedies returns the commands that keep a step from breaking a call.
 func (r *Run) breakRemedies(step *Step, e api.Edge) []string {
 	f := r.Facts
-	e = byName(api.HeldEdge{Edge: e}).Edge
+	e = apirow.ByName(e)
 	for _, known := range slices.Concat(f.Review.Held, f.Review.Alerted, f.Review.Denied) {
 		known = byName(known)
 		if step.Action != Narrow && SameEdge(known.Edge, e) && (known.Rule != "" || known.State == StateAccepted || f.Team) {
@@ -110,7 +115,7 @@ func (r *Run) noteSideEffects(ctx context.Context) {
 	warning := func(e api.Edge, commands []string) string {
 		deny := command.Deny(r.Facts.Call(e)).Out(r.Opts.Out).String()
 		if _, done := known[deny]; !done && slices.Contains(commands, deny) {
-			known[deny] = r.sideEffects(ctx, byName(api.HeldEdge{Edge: e}).Edge)
+			known[deny] = r.sideEffects(ctx, apirow.ByName(e))
 		}
 		return known[deny]
 	}
@@ -154,7 +159,7 @@ func (r *Run) sideEffects(ctx context.Context, e api.Edge) string {
 
 	var others []string
 	for _, c := range impact.OfKind(impact.Consequences(p), breaks) {
-		if CallOf(*c.Call) != CallOf(e) {
+		if apirow.CallOf(*c.Call) != apirow.CallOf(e) {
 			others = append(others, r.Facts.edgeText(*c.Call))
 		}
 	}

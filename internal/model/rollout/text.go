@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/apirow"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/proposal"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/count"
@@ -19,14 +20,8 @@ func List(names []string) string { return count.List(names, maxListed) }
 
 // EdgeText describes an edge. It names an outside server as the commands for the edge do.
 func EdgeText(e api.Edge) string {
-	e = byName(api.HeldEdge{Edge: e}).Edge
+	e = apirow.ByName(e)
 	return e.Client + " → " + e.Server + " " + portOf(e.Protocol, e.Port)
-}
-
-// CallOf names an edge in a command.
-func CallOf(e api.Edge) command.Call {
-	e = byName(api.HeldEdge{Edge: e}).Edge
-	return command.Call{Client: e.Client, Server: e.Server, Protocol: e.Protocol, Port: e.Port}
 }
 
 // list is [List] for services.
@@ -38,8 +33,8 @@ func (f *Facts) edgeText(e api.Edge) string {
 	return EdgeText(e)
 }
 
-// Call is [CallOf] with display names.
-func (f *Facts) Call(e api.Edge) command.Call { return CallOf(e).Shown(f.Words.Name) }
+// Call is [apirow.CallOf] with display names.
+func (f *Facts) Call(e api.Edge) command.Call { return apirow.CallOf(e).Shown(f.Words.Name) }
 
 func (f *Facts) showID(value string) string { return proposal.ShownID(value, f.Words.Name) }
 

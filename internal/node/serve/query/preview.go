@@ -2,6 +2,7 @@ package query
 
 import (
 	"context"
+	"slices"
 	"sync"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
@@ -45,6 +46,16 @@ func (q *Service) previewPlan(ctx context.Context, p *desired.Plan) api.Preview 
 	var survey *impact.Evidence
 	if impact.CanDeny(&p.Plan) {
 		survey = q.survey(ctx, restrictsLookups(p.Base().With(p.After, p.Modes)))
+
+		// A decision ends with the change that made it, so reverting that change does not contradict it.
+		isReverted := func(e flow.Edge) bool {
+			d := e.Decision
+			for _, change := range p.Reverted {
+				d, _ = d.Without(change.ID, p.At)
+			}
+			return d.At.IsZero() || d.Accepted != e.Decision.Accepted
+		}
+		survey.Planned = slices.DeleteFunc(survey.Planned, isReverted)
 	}
 	return impact.Of(&p.Plan, q.Evidence(survey), api.NamespaceOf(ctx))
 }
