@@ -3,8 +3,12 @@ package protect_test
 import (
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/rollout"
 )
 
 // writeByHand adds a policy to a folder.
@@ -141,6 +145,45 @@ func TestStepNamesRuleForRefusedCall(t *testing.T) {
 
 	s.protect("", "--yes shop/db", "keeps: "+plannedCall.String()+", which you have denied")
 	s.command(remedy)
+	s.expect(false, plannedCall)
+}
+
+// An earlier step normally writes the rule, so this one is judged on its own.
+func TestEnforcingWaitsForAllowedCall(t *testing.T) {
+	const remedy = "allow shop/api shop/db TCP/7000"
+	s := newShop(t)
+	s.inFolder(t.TempDir(), allowPlanned)
+	s.apply("alert", nativePolicy("db", ingressOfDB))
+
+	judge := func() rollout.Plan {
+		p, err := s.client.Preview(t.Context(), api.ApplyRequest{Mode: "enforce", Services: []string{"shop/db"}})
+		s.check(err)
+		r := rollout.NewRun(rollout.Options{Selects: func(string) bool { return true }}, advisor{s.client})
+		r.Facts, r.Report = &rollout.Facts{}, rollout.NewReport()
+		return r.Admit(t.Context(), &rollout.Step{Action: rollout.Enforce, Services: []string{"shop/db"}}, p)
+	}
+	if held := judge(); len(held.Waits) != 1 || !slices.Contains(held.Commands, "bulkhead "+remedy) {
+		t.Fatalf("got %+v, want one wait with the remedy %q", held, remedy)
+	}
+	s.command(remedy)
+	if held := judge(); len(held.Waits) > 0 {
+		t.Errorf("got %+v after the remedy, want no wait", held.Waits)
+	}
+}
+
+func TestClosingWaitsForRefusedCall(t *testing.T) {
+	const remedy = "deny shop/api shop/db TCP/7000"
+	s := newShop(t)
+	s.command(allowPlanned)
+	s.command(refusePlanned)
+	s.apply("enforce", nativePolicy("api", "podSelector: {matchLabels: {app: api}}, policyTypes: [Ingress, Egress], egress: [{to: [{"+selectsDB+"}]}]"))
+	s.apply("enforce", nativePolicy("db", selectsDB+", policyTypes: [Egress]"))
+	s.apply("", nativePolicy("copy", selectsDB+", isolate: false, ingress: [{ports: [{port: 7000}]}, "+fromClients+"]"))
+
+	s.protect("", "--yes --close", "although you have denied it", "bulkhead "+remedy, "!applied")
+	s.command(remedy)
+	s.protect("", "--yes --close", "applied")
+	s.expect(true, apiCall)
 	s.expect(false, plannedCall)
 }
 

@@ -19,9 +19,9 @@ func (c *comparison) stillPassing() (out []string) {
 		return nil
 	}
 	now, next := c.briefWorld(c.before), c.briefWorld(c.before.With(c.After, c.Modes))
-	allows := func(w simulate.World, e *simulate.Edge) bool {
-		d, _, known := w.Strictest(e)
-		return known && d.Egress.Verdict == policy.Allow
+	egress := func(w simulate.World, e simulate.Edge) (d policy.SideDecision, allowed bool) {
+		both, _, known := w.Strictest(&e)
+		return both.Egress, known && both.Egress.Verdict == policy.Allow
 	}
 
 	for i := 0; i < len(c.Edges) && len(out) < change.MaxWarnings; i++ {
@@ -30,12 +30,16 @@ func (c *comparison) stillPassing() (out []string) {
 			continue
 		}
 		seen := c.Resolve(e)
-		if alone := nameAlone(seen, e.Server.Name); allows(next, &alone) || !allows(now, &alone) {
+		alone := nameAlone(seen, e.Server.Name)
+		if _, keepsRule := egress(next, alone); keepsRule {
 			continue
 		}
-		if d, _, known := c.next.Strictest(&seen); known && d.Egress.Verdict == policy.Allow {
+		if before, allowed := egress(now, alone); !allowed || !before.Isolated {
+			continue
+		}
+		if d, allowed := egress(c.next, seen); allowed {
 			out = append(out, fmt.Sprintf("%s loses its rule, but stays allowed: %s matches its address, or another name of that address",
-				c.edgeText(e), d.Egress.Rule))
+				c.edgeText(e), d.Rule))
 		}
 	}
 	return out

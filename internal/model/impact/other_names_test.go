@@ -11,9 +11,13 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/identity"
 )
 
+// egressOfWeb returns a policy that allows some peers or, without any, leaves the egress open.
 func egressOfWeb(peers string) api.ApplyRequest {
-	text := "{apiVersion: bulkhead.dev/v1alpha1, kind: Policy, metadata: {name: web, namespace: shop}, " +
-		"spec: {podSelector: {}, policyTypes: [Egress], egress: [{to: [" + peers + "], ports: [{port: 443}]}]}}"
+	spec := "policyTypes: [Egress], egress: [{to: [" + peers + "], ports: [{port: 443}]}]"
+	if peers == "" {
+		spec = "policyTypes: [Ingress]"
+	}
+	text := "{apiVersion: bulkhead.dev/v1alpha1, kind: Policy, metadata: {name: web, namespace: shop}, spec: {podSelector: {}, " + spec + "}}"
 	return api.ApplyRequest{Files: []api.File{{Name: "web.yaml", Data: text}}, Mode: "enforce"}
 }
 
@@ -37,6 +41,7 @@ func TestNameThatStaysAllowed(t *testing.T) {
 		{"broken", alias, other, false},
 		{"keeps its rule", alias + ", " + target, alias, false},
 		{"gets a wider rule", alias, "{dnsName: '*.shop.example'}", false},
+		{"was open", "", block, false},
 		{"never had a rule", target + ", " + other, target, false},
 	} {
 		s := shopState(t, egressOfWeb(tt.before))
