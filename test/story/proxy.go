@@ -7,6 +7,9 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/vishvananda/netlink"
+	"golang.org/x/sys/unix"
+
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/lab/bpfpath"
 )
@@ -44,6 +47,9 @@ func (w *world) routeServices() {
 		from, to := netip.AddrPortFrom(addr, port), []netip.AddrPort{netip.AddrPortFrom(w.newest(s.id).addrs[0], targetPort)}
 		changed = changed || !slices.Equal(w.routes[from].Backends, to)
 		w.routes[from] = bpfpath.Service{Addr: from, Protocol: protocol, Backends: to}
+		if !slices.Contains(w.backends, to[0].Addr()) {
+			w.backends = append(w.backends, to[0].Addr())
+		}
 	}
 	for _, s := range w.running() {
 		if s.resolves && !w.compose {
@@ -74,7 +80,8 @@ func (w *world) routeServices() {
 	}
 }
 
-// forgetEndedBackends removes the translations of the BPF datapaths that lead to no running pod.
+// forgetEndedBackends removes the translations that lead to no running pod. A denied attempt leaves one for two minutes,
+// and a later connection that happens to get its port would follow it.
 func (w *world) forgetEndedBackends() {
 	var alive []netip.Addr
 	for _, s := range w.running() {
@@ -82,9 +89,28 @@ func (w *world) forgetEndedBackends() {
 			alive = append(alive, p.addrs...)
 		}
 	}
+	isAlive := func(a netip.Addr) bool { return slices.Contains(alive, a) }
+	ended := translatedTo(slices.DeleteFunc(slices.Clone(w.backends), isAlive))
+	w.backends = filter(w.backends, isAlive)
+	addressFamily := map[family]netlink.InetFamily{ipv4: unix.AF_INET, ipv6: unix.AF_INET6}[w.zone.family]
+
 	for _, h := range w.hosts {
 		if h.datapath != nil {
 			must(h.datapath.KeepBackends(alive))
 		}
+		if len(ended) > 0 {
+			h.enter(func() error {
+				_, err := netlink.ConntrackDeleteFilters(netlink.ConntrackTable, addressFamily, ended)
+				return err
+			})
+		}
 	}
+}
+
+// translatedTo matches the TCP connections that a Service has led to one of its addresses.
+type translatedTo []netip.Addr
+
+func (backends translatedTo) MatchConntrackFlow(f *netlink.ConntrackFlow) bool {
+	backend, _ := netip.AddrFromSlice(f.Reverse.SrcIP) // the zero address matches nothing
+	return f.Forward.Protocol == unix.IPPROTO_TCP && !f.Forward.DstIP.Equal(f.Reverse.SrcIP) && slices.Contains(backends, backend.Unmap())
 }

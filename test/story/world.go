@@ -39,7 +39,8 @@ type world struct {
 	hosts   []*host
 	writes  chan write // of the running command; nil where a change is one transaction
 
-	routes map[netip.AddrPort]bpfpath.Service // of the Services
+	routes   map[netip.AddrPort]bpfpath.Service // of the Services
+	backends []netip.Addr                       // to which connections may still be translated
 
 	flight          flight
 	heldConnections chan *net.TCPConn // see [holdRequest]
