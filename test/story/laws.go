@@ -188,6 +188,7 @@ func (k *checker) denialsAreListed(t *turn) {
 	if c == nil || !c.plainProtect() || c.stdout == "" || len(c.args) > 0 || k.audited || len(k.blocked) > maxListed {
 		return
 	}
+	k.deniedNamesAreSettled(t)
 	for _, x := range sortedCalls(k.blocked) {
 		stillBlocked := t.before.verdicts[x].passes == no && t.after.verdicts[x].passes == no
 		if !x.inProject(c.project()) || !stillBlocked || !isService(x.client) || x.isQuery() && x.port != lookup {
@@ -201,6 +202,20 @@ func (k *checker) denialsAreListed(t *turn) {
 			continue
 		}
 		k.require(t, "lists-denials", slices.ContainsFunc(c.Denials, k.isEdgeOf(x)), "%v is blocked, and protect does not list it", x)
+	}
+}
+
+// deniedNamesAreSettled requires that protect does not ask about the lookup of a name whose recorded call the user has denied.
+func (k *checker) deniedNamesAreSettled(t *turn) {
+	for _, x := range sortedCalls(k.confirmed) {
+		by := k.decidedBy[x]
+		if !x.byName() || k.confirmed[x] != no || k.team || by.fromAlert() || by.args[1] != x.server || !slices.ContainsFunc(by.Edges, k.isEdgeOf(x)) {
+			continue
+		}
+		asks := slices.ContainsFunc(t.command.Denials, func(e edge) bool {
+			return e.Protocol == "lookup" && e.Server == x.server && k.includes(e.Client, "", x.client)
+		})
+		k.require(t, "denied-name-is-settled", !asks, "%v was denied, and protect asks about its lookup", x)
 	}
 }
 

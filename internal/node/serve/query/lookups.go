@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/directory"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/apirow"
@@ -181,12 +182,18 @@ func (q *Service) deniedLookups(ctx context.Context) (out []api.DeniedLookup, _ 
 	}
 	nodes, _, err := q.gatherLookups(ctx) // the review names the nodes that do not answer
 
+	// The denial of a call has decided on its name too.
+	refused := impact.BlockedNames(current, slices.DeleteFunc(slices.Clone(q.Observer.Edges()), func(e flow.Edge) bool { return !e.Refused() }))
+
 	// A job that failed for a denied lookup no longer runs.
 	seen := map[identity.Service]bool{}
 	for _, w := range slices.Concat(current.View.Workloads, current.View.Past(q.Now())) {
 		if rules := current.LookupsOf(w); rules.Active.Restricted() && !seen[w.Service] {
 			seen[w.Service] = true
-			for _, l := range apirow.DeniedLookups(w.Service, lookupRow(current, w, nodes).Requested, rules.Active, rules.Enforced()) {
+			names := slices.DeleteFunc(lookupRow(current, w, nodes).Requested, func(name string) bool {
+				return refused[impact.CalledName{Client: w.Service, Name: name}]
+			})
+			for _, l := range apirow.DeniedLookups(w.Service, names, rules.Active, rules.Enforced()) {
 				l.Rule = current.RuleAfterLookup(w, l.Name)
 				out = append(out, l)
 			}
