@@ -3,6 +3,7 @@ package impact
 import (
 	"fmt"
 	"slices"
+	"strconv"
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
@@ -162,7 +163,7 @@ func rowOf(u *effect.Universe, c timedChange) api.PermissionChange {
 	row.Display.Peer = apirow.IfOther(c.Peer.DisplayName(u.Words), row.Peer)
 	row.Display.Except = effect.DisplayAll(u.Words, c.Except)
 	if i := slices.Index(row.Display.Except, row.Display.Peer); i >= 0 && c.Peer == u.Stranger { // on a host, both are "every container"
-		row.Display.Except[i] = "those of the namespace " + c.Except[i].Workload.Namespace
+		row.Display.Except[i] = "those in " + strconv.Quote(c.Except[i].Workload.Namespace)
 	}
 	switch {
 	case c.Subject == u.Stranger:
