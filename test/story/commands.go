@@ -25,11 +25,7 @@ var commands = []*action{
 		return steps
 	}},
 	// Allow a call without trying it, so that no traffic keeps its rules.
-	{name: "allow-unused", args: "CLIENT SERVER PORT", weight: 2, take: func(p *player, args []string) {
-		if x := parseCall(args); slices.Contains(p.calls(), x) {
-			p.runOnly(strings.Fields("allow "+x.String()+p.out()), false)
-		}
-	}, draw: func(g *generator) []string {
+	{name: "allow-unused", args: "CLIENT SERVER PORT", weight: 2, take: (*player).allowUnused, draw: func(g *generator) []string {
 		x := g.callThat(no)
 		return g.only(!g.team && isService(x.client) && isService(x.server), "allow-unused "+x.String(), g.finish(g.project()))
 	}},

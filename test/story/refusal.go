@@ -8,6 +8,20 @@ import (
 // Two ports that no service calls and no policy names. They have the same verdicts unless a command has named one.
 const refusedPort, besideRefusedPort = 7001, 7002
 
+// allowUnused allows a call without trying it. By law 9, a preview then names a policy that would deny it.
+func (p *player) allowUnused(args []string) {
+	x := parseCall(args)
+	if !slices.Contains(p.calls(), x) {
+		return
+	}
+	t := p.runOnly(strings.Fields("allow "+x.String()+p.out()), false)
+
+	isNew := t.before.verdicts[x].allowed() == no && t.after.verdicts[x].allowed() == yes
+	if isNew && x.isTCP() && isService(x.server) && !p.wasTried(x) && !p.audited && !p.partitioned {
+		p.checkOverride(t, x, "Deny", "breaks-planned")
+	}
+}
+
 // refuseUnused allows a call that passes anyway, refuses it in a review, and protects its server. By law 9, a preview
 // names a policy that would override either decision, and the server then treats the call as if it had never been allowed.
 func (p *player) refuseUnused(args []string) {

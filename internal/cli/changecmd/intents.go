@@ -13,7 +13,8 @@ import (
 )
 
 // intents has what each kind of command may cause without a question. The user has written the files and the arguments,
-// so whatever these state is intended. A command's own services are those whose modes it names.
+// so whatever these state is intended. A command's own services are those whose modes it names. A decision ends with its
+// rule, so a change that overrides one asks even if it blocks nothing yet.
 var intents = struct{ policies, modes, reversal impact.Kinds }{
 	policies: withCommon(impact.Kinds{api.ConsequenceEnforces: impact.Anywhere}),
 	modes:    withCommon(impact.Kinds{api.ConsequenceEnforces: impact.Own, api.ConsequenceEndsEnforcement: impact.Own}),
@@ -34,7 +35,6 @@ func withCommon(own impact.Kinds) impact.Kinds {
 		api.ConsequenceClosesNode:       impact.Anywhere,
 		api.ConsequenceOpensNode:        impact.Latent,
 		api.ConsequenceBreaks:           impact.Latent,
-		api.ConsequenceBreaksPlanned:    impact.Latent,
 		api.ConsequenceIncomplete:       impact.Latent,
 		api.ConsequenceEndsIsolation:    impact.Latent,
 		api.ConsequenceOpensLookups:     impact.Latent,

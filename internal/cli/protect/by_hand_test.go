@@ -9,6 +9,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/rollout"
+	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
 // writeByHand adds a policy to a folder.
@@ -107,25 +108,52 @@ func TestCuttingAllowedCallAsks(t *testing.T) {
 		s.expect(true, plannedCall)
 	})
 
+	t.Run("between isolated ends", func(t *testing.T) {
+		s, dir := newShop(t), t.TempDir()
+		s.protect("", "--yes")
+		s.protect("", "--yes")
+		s.saveActive(dir)
+		s.command(allowPlanned)
+		s.askedAndWarned("policy apply -f "+dir, question, remedy)
+	})
+
+	t.Run("to a name", func(t *testing.T) {
+		s, dir := newShop(t), t.TempDir()
+		s.protect("", "--yes")
+		s.protect("", "--yes")
+		s.saveActive(dir)
+		s.command("allow shop/api pay.example 443")
+		s.askedAndWarned("policy apply -f "+dir, "deny shop/api → pay.example TCP/443, which you have allowed", "bulkhead allow shop/api pay.example TCP/443")
+	})
+
+	t.Run("by a Deny rule", func(t *testing.T) {
+		s, dir := newShop(t), t.TempDir()
+		s.command(allowPlanned)
+		s.writeByHand(dir, "ban", selectsDB+", isolate: false, priority: 1, ingress: [{action: Deny, ports: [{port: 7000}]}]")
+		s.askedAndWarned("policy apply -f "+dir, question, "edit the rule shop/ban ingress[0]")
+	})
+
 	t.Run("by a mode", func(t *testing.T) {
 		s, dir := newShop(t), t.TempDir()
 		s.inFolder(dir, allowPlanned)
 		s.writeByHand(dir, "db", ingressOfDB)
-		if out, err := s.execute("n\n", []string{"policy", "apply", "-f", dir, "--mode", "alert"}); err != nil {
-			t.Fatalf("got error %v, want no question while nothing is blocked:\n%s", err, out)
-		}
+		s.askedAndWarned("policy apply --mode alert -f "+dir, question, remedy)
 		s.askedAndWarned("mode shop/db enforce", question, remedy)
 	})
 }
 
-func TestUndoOfAllowAsksNothing(t *testing.T) {
-	s := newShop(t)
-	s.apply("enforce", nativePolicy("db", ingressOfDB))
-	s.command(allowPlanned)
-	if out, err := s.execute("n\n", []string{"undo"}); err != nil || strings.Contains(out, "you have allowed") {
-		t.Errorf("got error %v, want neither a question nor a risk in:\n%s", err, out)
+func TestTakingBackAllowAsksNothing(t *testing.T) {
+	for _, spec := range []string{ingressOfDB, defaultDeny} {
+		for _, line := range []string{"undo", "deny shop/api shop/db 7000"} {
+			s := newShop(t)
+			s.apply("enforce", nativePolicy("db", spec))
+			s.command(allowPlanned)
+			if out, err := s.execute("n\n", strings.Fields(line)); err != nil || strings.Contains(out, "you have allowed") {
+				t.Errorf("%s: got error %v, want neither a question nor a risk in:\n%s", line, err, out)
+			}
+			s.expect(false, plannedCall)
+		}
 	}
-	s.expect(false, plannedCall)
 }
 
 func TestKeepingRefusedCallOpenAsks(t *testing.T) {
@@ -185,6 +213,32 @@ func TestClosingWaitsForRefusedCall(t *testing.T) {
 	s.protect("", "--yes --close", "applied")
 	s.expect(true, apiCall)
 	s.expect(false, plannedCall)
+}
+
+func TestPromotionWaitsForLaterRefusal(t *testing.T) {
+	const remedy = "deny shop/api shop/db TCP/7000"
+	for _, modeOfServer := range []string{"enforce", "alert"} {
+		t.Run(modeOfServer, func(t *testing.T) {
+			s := newShop(t)
+			s.apply("enforce", nativePolicy("all", defaultDeny+", ingress: [{}], egress: [{ports: [{port: 5432}]}]"))
+			s.dial(plannedCall)
+			s.decideEdge("accept", plannedCall)
+			s.apply("", strings.Replace(nativePolicy("api", "podSelector: {matchLabels: {app: api}}, policyTypes: [Ingress, Egress], "+
+				"egress: [{to: [{"+selectsDB+"}], ports: [{port: 5432}, {port: 7000}]}]"), "spec: {", "spec: {mode: shadow, ", 1))
+			s.refuseByAPI(plannedCall)
+			if modeOfServer == "alert" {
+				s.apply("", nativePolicy("ban", selectsDB+", isolate: false, priority: 1, ingress: [{action: Deny, ports: [{port: 7000}]}]"))
+				s.command("mode shop/db alert --yes")
+			}
+
+			s.protect("", "--yes shop/api", "which you have denied", "bulkhead "+remedy)
+			s.command(remedy)
+			s.protect("", "--yes shop/api", "enforce the policies of shop/api", "applied")
+			if d := s.decide(plannedCall); d.Egress.Verdict == policy.Allow {
+				t.Errorf("got %+v, want the client to deny the call", d.Egress)
+			}
+		})
+	}
 }
 
 func TestUndoOfShadowsNamesTheirPromotion(t *testing.T) {

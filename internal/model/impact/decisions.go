@@ -14,34 +14,52 @@ import (
 // A change can contradict a user's decision on a call without changing the verdict of any observed call: an allowed call may
 // have had no traffic yet, and a decision at an open end may have no rule.
 
-// brokenPlans returns a consequence for each call that a user has allowed before it had traffic, and that would be denied.
-func (c *comparison) brokenPlans() (out []api.Consequence) {
+// afterwards says where a command helps that would change nothing before the previewed change.
+const afterwards = "afterwards or, with --out, in your folder"
+
+// brokenPlans returns a consequence and a risk for each call that a user has allowed before it had traffic, and that would
+// be denied.
+func (c *comparison) brokenPlans() (out []api.Consequence, risks []string) {
 	for i := range c.Planned {
 		e := &c.Planned[i]
-		if after, outcome, begins := c.newDenial(e); begins {
-			cause := after.Ingress.Reason
-			if after.Egress.Verdict == policy.Deny {
-				cause = after.Egress.Reason
-			}
-			row := apirow.Edge(e)
-			out = append(out, api.Consequence{Kind: api.ConsequenceBreaksPlanned, Call: &row, Cause: cause, Latent: outcome != policy.Deny})
+		after, outcome, begins := c.newDenial(e)
+		if !begins {
+			continue
 		}
+		denial := after.Ingress
+		if after.Egress.Verdict == policy.Deny {
+			denial = after.Egress
+		}
+		row, words := apirow.Edge(e), directory.WordsOf(c.View)
+		out = append(out, api.Consequence{Kind: api.ConsequenceBreaksPlanned, Call: &row, Cause: denial.Reason, Latent: outcome != policy.Deny})
+
+		remedy := fmt.Sprintf("to allow it again %s: %s", afterwards, command.Allow(apirow.CallOf(row).Shown(words.Name)))
+		if denial.Rule != "" { // no command overrides a Deny rule
+			remedy = "to keep it, edit the rule " + denial.Rule
+		}
+		risks = append(risks, fmt.Sprintf("you have allowed %s, which has no recorded traffic and would be denied; %s", callText(row, words.End), remedy))
 	}
-	return out
+	return out, risks
 }
 
 // overriddenDenials returns a consequence for each call that a user has denied, and that a rule of the next policies begins
 // to allow.
 func (c *comparison) overriddenDenials() (out []api.Consequence) {
+	isLifted := func(was, is policy.SideDecision) bool {
+		return was.Verdict != policy.Allow && is.Verdict == policy.Allow
+	}
 	getsRule := func(was, is policy.SideDecision) bool {
 		return is.By != (policy.Key{}) && !was.Isolated && (was.Rule == "" || is.Isolated)
 	}
 	for i := range c.Refused {
 		e := &c.Refused[i]
 		seen := c.Resolve(e)
-		before, _, known := c.now.Strictest(&seen)
-		after, _, _ := c.next.Strictest(&seen)
-		if !known || after.Verdict != policy.Allow {
+		before, outcomeBefore, known := c.now.Strictest(&seen)
+		after, outcomeAfter, _ := c.next.Strictest(&seen)
+
+		// An end that still denies the call stops nothing unless it is enforced.
+		isAllowed, opens := after.Verdict == policy.Allow, outcomeBefore == policy.Deny && outcomeAfter != policy.Deny
+		if !known || !isAllowed && !opens {
 			continue
 		}
 
@@ -50,28 +68,16 @@ func (c *comparison) overriddenDenials() (out []api.Consequence) {
 			out = append(out, api.Consequence{Kind: kind, Call: &row, Cause: at.Rule})
 		}
 		switch {
-		case before.Egress.Verdict != policy.Allow:
+		case isLifted(before.Egress, after.Egress):
 			add(api.ConsequenceLiftsDenial, after.Egress)
-		case before.Verdict != policy.Allow:
+		case isLifted(before.Ingress, after.Ingress):
 			add(api.ConsequenceLiftsDenial, after.Ingress)
+		case !isAllowed: // only a mode lets it pass
 		case getsRule(before.Ingress, after.Ingress):
 			add(api.ConsequenceKeepsOpen, after.Ingress)
 		case getsRule(before.Egress, after.Egress):
 			add(api.ConsequenceKeepsOpen, after.Egress)
 		}
-	}
-	return out
-}
-
-// afterwards says where a command helps that would change nothing before the previewed change.
-const afterwards = "afterwards or, with --out, in your folder"
-
-// plannedRisks describes the result of brokenPlans.
-func (c *comparison) plannedRisks(broken []api.Consequence) (out []string) {
-	words := directory.WordsOf(c.View)
-	for _, x := range broken {
-		out = append(out, fmt.Sprintf("you have allowed %s, which has had no traffic yet and would be denied; to allow it again %s: %s",
-			callText(*x.Call, words.End), afterwards, command.Allow(apirow.CallOf(*x.Call).Shown(words.Name))))
 	}
 	return out
 }

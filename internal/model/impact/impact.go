@@ -96,9 +96,10 @@ func WithReport(p *change.Plan, ev *Evidence, namespace string) (api.Preview, si
 	out.Modes, out.DisplayModes = p.Result.Modes, p.Result.DisplayModes
 	out.ModeServices = servicesWithNewMode(p)
 	out.Incomplete = ev.Gaps
-	lookups, plans := c.brokenLookups(), c.brokenPlans()
+	lookups := c.brokenLookups()
+	plans, planRisks := c.brokenPlans()
 	if CanDeny(p) {
-		out.Risks = c.risks(lookups, plans)
+		out.Risks = c.risks(lookups, planRisks)
 		out.Enforced = anyService(p, c.namespace, func(s identity.Service) bool { return p.Modes.Of(s) == policy.Enforce })
 	}
 

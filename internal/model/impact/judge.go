@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/identity"
 )
 
 // Scope says where a change intends a kind of consequence. The zero value is nowhere.
@@ -14,6 +15,7 @@ const (
 	Own      Scope = 1 << iota // at the services that the change is for
 	Stopped                    // at services that do not run
 	Latent                     // as long as it decides no packet
+	Outside                    // for calls with an end that is not a service
 	Anywhere                   // without a condition
 )
 
@@ -35,6 +37,7 @@ func Judge(list []api.Consequence, intent Intent) (unintended []api.Consequence)
 		switch scope := intent.Kinds[c.Kind]; {
 		case scope&Anywhere != 0:
 		case scope&Latent != 0 && c.Latent:
+		case scope&Outside != 0 && c.Call != nil && !(isService(c.Call.Client) && isService(c.Call.Server)):
 		case scope&Own != 0 && intent.IsOwn != nil && intent.IsOwn(c.Service):
 		case scope&Stopped != 0 && intent.IsStopped != nil && intent.IsStopped(c.Service):
 		case intent.Accepts != nil && intent.Accepts(c):
@@ -43,6 +46,11 @@ func Judge(list []api.Consequence, intent Intent) (unintended []api.Consequence)
 		}
 	}
 	return unintended
+}
+
+func isService(end string) bool {
+	_, err := identity.ParseService(end)
+	return err == nil
 }
 
 // OfKind returns the consequences of some kinds.

@@ -12,15 +12,17 @@ func TestJudge(t *testing.T) {
 	list := []api.Consequence{
 		{Kind: kind, Service: "own"},
 		{Kind: kind, Service: "stopped"},
-		{Kind: kind, Service: "latent", Latent: true},
+		{Kind: kind, Service: "latent", Latent: true, Call: &api.Edge{Client: "shop/web", Server: "shop/db"}},
+		{Kind: kind, Service: "outside", Call: &api.Edge{Client: "world", Server: "shop/web"}},
 		{Kind: kind, Service: "accepted"},
 		{Kind: "of a later release", Service: "unknown"},
 	}
 	for scope, want := range map[Scope][]string{
-		0:             {"own", "stopped", "latent", "unknown"},
-		Own:           {"stopped", "latent", "unknown"},
-		Own | Stopped: {"latent", "unknown"},
-		Latent:        {"own", "stopped", "unknown"},
+		0:             {"own", "stopped", "latent", "outside", "unknown"},
+		Own:           {"stopped", "latent", "outside", "unknown"},
+		Own | Stopped: {"latent", "outside", "unknown"},
+		Latent:        {"own", "stopped", "outside", "unknown"},
+		Outside:       {"own", "stopped", "latent", "unknown"},
 		Anywhere:      {"unknown"},
 	} {
 		var got []string

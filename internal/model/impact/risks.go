@@ -16,9 +16,9 @@ import (
 )
 
 // risks describes what a change would begin to deny, apart from the observed calls.
-func (c *comparison) risks(lookups, plans []api.Consequence) []string {
+func (c *comparison) risks(lookups []api.Consequence, ofPlans []string) []string {
 	edges := flow.Resolve(c.Edges, c.View)
-	out := slices.Concat(c.Unread, c.plannedRisks(plans), c.dependencyRisks(),
+	out := slices.Concat(c.Unread, ofPlans, c.dependencyRisks(),
 		c.portRisks(edges), c.addressRisks(edges), c.upstreamRisks(edges), c.lookupRisks(lookups))
 	if more := len(out) - change.MaxWarnings; more > 0 {
 		out = append(out[:change.MaxWarnings], fmt.Sprintf("and %d more; see: bulkhead review", more))

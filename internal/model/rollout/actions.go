@@ -30,15 +30,15 @@ const (
 	restrictsLookups = api.ConsequenceRestrictsLookups
 	closesNode       = api.ConsequenceClosesNode
 
-	own, latent, anywhere = impact.Own, impact.Latent, impact.Anywhere
+	own, latent, outside, anywhere = impact.Own, impact.Latent, impact.Outside, impact.Anywhere
 
 	// A generated selector matches a stopped service only if that is a former name of its own.
 	selected = impact.Own | impact.Stopped
 )
 
 // actions defines every action. One that blocks nothing may have an incomplete preview. One that carries out an answer or
-// a trial may override an earlier decision, which its step then names. A latent break needs its decision when its service is
-// enforced.
+// a trial may override an earlier decision, which its step then names. A shadow may be older than a refusal, so its promotion
+// does so only for the outside, which answers are about. A latent break needs its decision when its service is enforced.
 var actions = map[Action]definition{
 	Update: {intends: impact.Kinds{incomplete: anywhere, liftsDenial: anywhere, keepsOpen: anywhere}},
 	Revise: {intends: impact.Kinds{isolates: selected, breaks: latent, breaksPlanned: anywhere, liftsDenial: anywhere, keepsOpen: anywhere}},
@@ -52,7 +52,7 @@ var actions = map[Action]definition{
 	TryShadow: {intends: impact.Kinds{incomplete: anywhere}, shadows: true, stage: Shadow, next: Promote},
 	Enforce:   {intends: impact.Kinds{enforces: own}, mode: enforceMode, stage: Enforced},
 	Promote: {
-		intends: impact.Kinds{isolates: selected, breaks: latent, breaksPlanned: latent, liftsDenial: anywhere, keepsOpen: anywhere},
+		intends: impact.Kinds{isolates: selected, breaks: latent, breaksPlanned: latent, liftsDenial: outside, keepsOpen: anywhere},
 		stage:   Enforced,
 	},
 	Close:  {intends: impact.Kinds{enforces: anywhere, isolates: anywhere, breaks: latent, breaksPlanned: latent}}, // its policy selects only its scope
@@ -60,7 +60,7 @@ var actions = map[Action]definition{
 	Prune:  {intends: impact.Kinds{breaksPlanned: anywhere}}, // such a call is unused
 
 	TryNarrow: {intends: impact.Kinds{incomplete: anywhere}, shadows: true},
-	Narrow:    {intends: impact.Kinds{isolates: selected, endsIsolation: selected, liftsDenial: anywhere, keepsOpen: anywhere}},
+	Narrow:    {intends: impact.Kinds{isolates: selected, endsIsolation: selected, liftsDenial: outside, keepsOpen: anywhere}},
 	Discard:   {intends: impact.Kinds{incomplete: anywhere}, shadows: true},
 
 	TryLookups:      {intends: impact.Kinds{incomplete: anywhere}, shadows: true},

@@ -115,6 +115,9 @@ func (r *Run) ClosingStep(ctx context.Context) (*Step, error) {
 
 	step := &Step{Action: Close, State: Planned}
 	step.SetChange(c)
+	for _, d := range kept {
+		step.Adds = append(step.Adds, "rules for calls that you have allowed, in "+d.Key.String())
+	}
 	p, err := r.Preview(ctx, step)
 	if err != nil {
 		return nil, err

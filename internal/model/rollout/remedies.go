@@ -27,15 +27,22 @@ func (r *Run) blockerFor(step *Step, service string, c api.Consequence) Blocker 
 		}
 		return Blocker{Risk: RiskBreaks, Reason: "the step would " + would + ": " + c.Cause, Commands: r.breakRemedies(step, *c.Call), Edge: *c.Call}
 	case breaksPlanned:
-		return Blocker{Risk: RiskBreaks, Reason: "the step would " + would + ": " + c.Cause, Commands: r.breakRemedies(step, *c.Call)}
+		b = Blocker{Risk: RiskBreaks, Reason: "the step would " + would + ": " + c.Cause}
+		if r.Opts.Out != "" { // a preview has only the files of its step
+			b.Reason += "; if your files have its rule, apply them first"
+		}
+		b.Commands = []string{r.decision(command.Allow, *c.Call), r.decision(command.Deny, *c.Call)}
 	case breaksLookup:
 		return Blocker{Risk: RiskBreaks, Reason: "the step would " + quote.Text(would), Commands: r.lookupRemedies(step, *c.Call)}
 	case incomplete:
 		return Blocker{Risk: RiskIncomplete, Reason: "the preview is incomplete: " + c.Cause}
 	case liftsDenial:
-		b.Commands = []string{command.Allow(f.Call(*c.Call)).Out(r.Opts.Out).String()}
+		b.Commands = []string{r.decision(command.Allow, *c.Call)}
+		if step.Action == Promote || step.Action == Narrow { // a denial also covers what the shadows would allow
+			b.Commands = slices.Insert(b.Commands, 0, r.decision(command.Deny, *c.Call))
+		}
 	case keepsOpen:
-		b.Commands = []string{command.Deny(f.Call(*c.Call)).Out(r.Opts.Out).String(), command.Allow(f.Call(*c.Call)).Out(r.Opts.Out).String()}
+		b.Commands = []string{r.decision(command.Deny, *c.Call), r.decision(command.Allow, *c.Call)}
 	case enforces:
 		b.Reason += ", which has no mode of its own; protect it too, or give it one"
 		b.Commands = []string{command.Mode(other, cmp.Or(f.ModeOf(c.Service).Mode, alertMode)).String()}
@@ -55,6 +62,11 @@ func (r *Run) blockerFor(step *Step, service string, c api.Consequence) Blocker 
 	return b
 }
 
+// decision returns the command that allows or denies a call in the way that the run makes its changes.
+func (r *Run) decision(verb func(command.Call) command.Command, e api.Edge) string {
+	return verb(r.Facts.Call(e)).Out(r.Opts.Out).String()
+}
+
 // breakRemedies returns the commands that keep a step from breaking a call.
 func (r *Run) breakRemedies(step *Step, e api.Edge) []string {
 	f := r.Facts
@@ -66,7 +78,7 @@ func (r *Run) breakRemedies(step *Step, e api.Edge) []string {
 		}
 	}
 
-	allow, deny := command.Allow(f.Call(e)).Out(r.Opts.Out).String(), command.Deny(f.Call(e)).Out(r.Opts.Out).String()
+	allow, deny := r.decision(command.Allow, e), r.decision(command.Deny, e)
 	switch {
 	case step.Action == Revise || step.Action == Prune: // the rule that it removes allows the call, so "allow" adds none
 		return nil
@@ -113,7 +125,7 @@ func (r *Run) within(scope command.Command) *Run {
 func (r *Run) noteSideEffects(ctx context.Context) {
 	known := map[string]string{}
 	warning := func(e api.Edge, commands []string) string {
-		deny := command.Deny(r.Facts.Call(e)).Out(r.Opts.Out).String()
+		deny := r.decision(command.Deny, e)
 		if _, done := known[deny]; !done && slices.Contains(commands, deny) {
 			known[deny] = r.sideEffects(ctx, apirow.ByName(e))
 		}

@@ -46,18 +46,30 @@ func (q *Service) previewPlan(ctx context.Context, p *desired.Plan) api.Preview 
 	var survey *impact.Evidence
 	if impact.CanDeny(&p.Plan) {
 		survey = q.survey(ctx, restrictsLookups(p.Base().With(p.After, p.Modes)))
-
-		// A decision ends with the change that made it, so reverting that change does not contradict it.
-		isReverted := func(e flow.Edge) bool {
-			d := e.Decision
-			for _, change := range p.Reverted {
-				d, _ = d.Without(change.ID, p.At)
-			}
-			return d.At.IsZero() || d.Accepted != e.Decision.Accepted
-		}
-		survey.Planned = slices.DeleteFunc(survey.Planned, isReverted)
+		survey.Planned = q.plannedFor(p, survey.Planned)
 	}
 	return impact.Of(&p.Plan, q.Evidence(survey), api.NamespaceOf(ctx))
+}
+
+// plannedFor returns the calls without traffic whose permission a plan must not take unasked, given those that have an edge.
+func (q *Service) plannedFor(p *desired.Plan, recorded []flow.Edge) []flow.Edge {
+	if len(p.Reverted) == 0 {
+		edges := sync.OnceValue(q.Observer.AllEdges)
+		hasEdge := func(k flow.Key) bool {
+			_, found := edges().Edge(k)
+			return found
+		}
+		return append(recorded, impact.AcceptedCalls(p.Base().At(q.Index.View()), hasEdge)...)
+	}
+
+	// A decision ends with the change that made it, so reverting that change does not contradict it.
+	return slices.DeleteFunc(recorded, func(e flow.Edge) bool {
+		d := e.Decision
+		for _, change := range p.Reverted {
+			d, _ = d.Without(change.ID, p.At)
+		}
+		return d.At.IsZero() || !d.Accepted
+	})
 }
 
 // Survey queries all nodes for the evidence that gossip does not carry. It can take seconds if one does not respond.
