@@ -46,11 +46,14 @@ func (w *workload) update(ctx context.Context, g *nsHandle, spec firewall.Spec, 
 		rules = firewall.Compile(spec)
 	}
 	w.lookups.Follow(spec)
-	if active.Valid || w.wasRunning() && !w.adopted {
+	changes := 0
+	if w.adopted && !active.Valid {
+		end := w.recent.beginTakeover()
+		defer func() { end(changes > 0) }()
+	} else if active.Valid || w.wasRunning() {
 		defer w.recent.begin(active.Spec, spec)()
 	}
 	begin := time.Now()
-	changes := 0
 	err := w.names.Follow(ctx, g.ns, active.known(), spec, func(step firewall.Spec, learned []firewall.Learned) error {
 		compiled, written := rules, &spec
 		if !step.Equal(spec) {

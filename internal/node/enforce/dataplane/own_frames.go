@@ -34,6 +34,7 @@ type recentChanges struct {
 type recentChange struct {
 	began, ended time.Time       // ended is zero while it applies
 	enforced     [2]policy.Sides // before and after
+	unknown      bool            // the rules before it were another daemon's, so any verdict may differ
 }
 
 // begin records a change, which lasts until end is called.
@@ -44,18 +45,32 @@ func (c *recentChanges) begin(before, after firewall.Spec) (end func()) {
 			change.enforced[i] = spec.Sides
 		}
 	}
+	c.add(change)
+	return func() {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		change.ended = time.Now()
+	}
+}
 
+// beginTakeover is like begin, for the first write to inherited rules. They differ after a restore, for example.
+func (c *recentChanges) beginTakeover() (end func(differed bool)) {
+	change := &recentChange{began: time.Now(), unknown: true}
+	c.add(change)
+	return func(differed bool) {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		change.ended, change.unknown = time.Now(), differed
+	}
+}
+
+func (c *recentChanges) add(change *recentChange) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if len(c.list) == maxRecentChanges {
 		c.list = slices.Delete(c.list, 0, 1)
 	}
 	c.list = append(c.list, change)
-	return func() {
-		c.mu.Lock()
-		defer c.mu.Unlock()
-		change.ended = time.Now()
-	}
 }
 
 // expire releases the memory of earlier policies. No change may be in progress.
@@ -65,13 +80,13 @@ func (c *recentChanges) expire() {
 	c.list = slices.DeleteFunc(c.list, func(x *recentChange) bool { return time.Since(x.ended) > logLag })
 }
 
-// sidesAt returns the policies between which the rules were changing at a time.
-func (c *recentChanges) sidesAt(t time.Time) (out [][2]policy.Sides) {
+// at returns the changes that were in progress at a time.
+func (c *recentChanges) at(t time.Time) (out []recentChange) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, x := range c.list {
 		if !t.Before(x.began) && (x.ended.IsZero() || t.Sub(x.ended) < frameTransit) {
-			out = append(out, x.enforced)
+			out = append(out, *x)
 		}
 	}
 	return out
@@ -89,10 +104,10 @@ func (w *workload) causedByChange(r *flow.Record) bool {
 		p := ruleset.NewPermissions(firewall.Spec{Mode: policy.Enforce, Sides: sides}, func(netip.Addr) []policy.Entry { return byName })
 		return [2]bool{p.Allows(policy.Egress, request), p.Allows(policy.Ingress, served)}
 	}
-	for _, change := range w.recent.sidesAt(r.Time) {
-		before, after := change[0], change[1]
+	for _, change := range w.recent.at(r.Time) {
+		before, after := change.enforced[0], change.enforced[1]
 		// The record of an ICMP error or reply does not show its request.
-		if verdicts(before) != verdicts(after) || r.Protocol.IsICMP() && !before.Equal(after) {
+		if change.unknown || verdicts(before) != verdicts(after) || r.Protocol.IsICMP() && !before.Equal(after) {
 			return true
 		}
 	}

@@ -43,3 +43,24 @@ func TestReportOmitsFramesOfChange(t *testing.T) {
 		}
 	}
 }
+
+func TestFramesOfTakeover(t *testing.T) {
+	for _, differed := range []bool{true, false} {
+		dp, me := testManager(t), shopWorkload(0, "web")
+		w := monitoredWorkload(dp, me.ID)
+		frame := flow.Record{Event: flow.Raw, Server: netip.MustParseAddr("198.51.100.7"), Protocol: identity.UDP, Port: 9000}
+
+		whileDown := frame
+		whileDown.Time = time.Now().Add(-time.Second)
+		end := w.recent.beginTakeover()
+		frame.Time = time.Now()
+		end(differed)
+
+		if got := w.causedByChange(&frame); got != differed {
+			t.Errorf("the rules differed: %t; got a frame caused by the change: %t", differed, got)
+		}
+		if w.causedByChange(&whileDown) {
+			t.Errorf("the rules differed: %t; got an excuse for a frame from before the change", differed)
+		}
+	}
+}
