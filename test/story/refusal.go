@@ -75,7 +75,10 @@ func (p *player) checkOverride(t *turn, x call, action, kind string) {
 	words := strings.Fields("policy apply -f override.json --dry-run")
 	preview := p.execute(words...)
 	p.noteCommand(words, preview)
-	listed := slices.ContainsFunc(preview.Consequences, func(q consequence) bool { return q.Kind == kind && p.isEdgeOf(x)(q.Call) })
+	isEnd := func(name, end string) bool { return name == end || p.includes(name, "", end) } // the command may have used a former name
+	listed := slices.ContainsFunc(preview.Consequences, func(q consequence) bool {
+		return q.Kind == kind && q.Call.Port == x.port && isEnd(q.Call.Client, x.client) && isEnd(q.Call.Server, x.server)
+	})
 	p.checkLaw(9, func(k *checker) {
 		k.require(t, kind, listed, "a rule with the action %s overrides the decision on %v; got the consequences %v", action, x, preview.Consequences)
 	})
