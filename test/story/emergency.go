@@ -57,7 +57,8 @@ func (k *checker) liftListsBreaks(on, off *turn, preview *command) {
 			}
 			return k.isEdgeOf(x)(e)
 		})
-		k.require(off, "lift-lists-"+k.kindOf(x), isListed, "the lift blocks %v; its preview lists %v", x, preview.Breaks)
+		lacksLookup := x.byName() && off.after.verdicts[x].allowed() == yes && k.warnsOfBreak(preview, x) // it lists the query instead
+		k.require(off, "lift-lists-"+k.kindOf(x), isListed || lacksLookup, "the lift blocks %v; its preview lists %v", x, preview.Breaks)
 	}
 }
 

@@ -42,8 +42,7 @@ func (s *State) DecideBackends(c policy.Connection) []policy.BackendDecision {
 // the outcome of its most permissive backend.
 func (s *State) Outcome(c policy.Connection) policy.Verdict {
 	client := s.ModeOf(c.Client)
-	key := identity.VIPKey{Addr: c.Server.Addr, Protocol: c.Protocol, Port: c.Port}
-	if c.Server.Workload != nil || len(s.View.Backends(key)) == 0 || s.View.EmptyPort(key) != nil {
+	if !s.hasBackends(c) {
 		return Outcome(s.Decide(c), client, s.ModeOf(c.Server))
 	}
 	best := policy.Deny
@@ -51,6 +50,12 @@ func (s *State) Outcome(c policy.Connection) policy.Verdict {
 		best = max(best, Outcome(b.Decision, client, s.ModeOf(b.Server)))
 	}
 	return best
+}
+
+// hasBackends reports whether the server of a connection is a Service port that leads to workloads.
+func (s *State) hasBackends(c policy.Connection) bool {
+	key := identity.VIPKey{Addr: c.Server.Addr, Protocol: c.Protocol, Port: c.Port}
+	return c.Server.Workload == nil && len(s.View.Backends(key)) > 0 && s.View.EmptyPort(key) == nil
 }
 
 // Outcome combines a decision with the modes of both ends. The stricter end wins.
@@ -87,6 +92,9 @@ func (s *State) world(decide func(policy.Connection) policy.Decision) simulate.W
 			return decide(c)
 		},
 		Outcome: func(d policy.Decision, c policy.Connection) policy.Verdict {
+			if d.Verdict != policy.Allow && s.hasBackends(c) { // such as a resolver's Service, which has no mode itself
+				return s.Outcome(c)
+			}
 			return Outcome(d, s.ModeOf(c.Client), s.ModeOf(c.Server))
 		},
 	}
