@@ -117,7 +117,10 @@ func (c *cniHost) start(p *pod) error {
 
 func (c *cniHost) stop(p *pod) {
 	if p.host.nri != nil {
-		must(p.host.nri.stop(p))
+		// The library may not have noticed yet that the daemon has ended. A runtime only logs that error.
+		if err := p.host.nri.stop(p); p.host.daemon.ProcessState == nil {
+			must(err)
+		}
 	} else {
 		must(c.plugin("DEL", p, nil))
 	}
