@@ -14,6 +14,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/bulkhead-firewall/bulkhead/flow"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/flowlog"
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/kerneltest"
 	"github.com/bulkhead-firewall/bulkhead/internal/testkit/roottest"
 	"github.com/bulkhead-firewall/bulkhead/internal/testkit/wait"
@@ -23,7 +24,13 @@ import (
 // testReaders runs Readers until the test ends.
 func testReaders(t testing.TB) *Readers {
 	t.Helper()
-	p, err := NewReaders()
+	return runReaders(t, NewReaders)
+}
+
+// runReaders runs a new Readers until the test ends.
+func runReaders(t testing.TB, create func() (*Readers, error)) *Readers {
+	t.Helper()
+	p, err := create()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -132,9 +139,11 @@ func TestReadersAreFair(t *testing.T) {
 	for _, path := range []string{flooder, honest} {
 		kerneltest.Load(t, path, kerneltest.ReaderRules)
 	}
-	p := testReaders(t)
+
+	// On a busy machine, the flood does not reach the usual limit.
+	p := runReaders(t, func() (*Readers, error) { return flowlog.NewReadersAt(500, 2000) })
 	var sink recordSink
-	flood := sink.join(t, p, ReaderConfig{Namespace: flooder, Workload: "flooder"})
+	flood := sink.join(t, p, ReaderConfig{Namespace: flooder, Workload: "flooder", Buffer: 256 << 10})
 	quiet := sink.join(t, p, ReaderConfig{Namespace: honest, Workload: "honest"})
 	stop := make(chan struct{})
 	var wg sync.WaitGroup

@@ -48,8 +48,11 @@ type member struct {
 }
 
 // NewReaders returns a Readers without logs.
-func NewReaders() (*Readers, error) {
-	poll, err := netlink.NewPoller(readersRate, readersBurst)
+func NewReaders() (*Readers, error) { return NewReadersAt(readersRate, readersBurst) }
+
+// NewReadersAt is like [NewReaders], with other limits for the messages of one log.
+func NewReadersAt(perSecond, burst float64) (*Readers, error) {
+	poll, err := netlink.NewPoller(perSecond, burst)
 	if err != nil {
 		return nil, fmt.Errorf("flow logs: %w", err)
 	}
