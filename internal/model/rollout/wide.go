@@ -47,7 +47,9 @@ func (r *Run) findWide(plan *Plan) (out []*wideness) {
 		case p.exclusive():
 			own[p.Selects[0]] = append(own[p.Selects[0]], x)
 		case coversAll:
-			out = append(out, r.Facts.sharedWideness(p, x, r.wideChoices()))
+			w := r.Facts.sharedWideness(p, x, r.wideChoices())
+			w.services = slices.Concat(w.services, r.waitingJobs(p))
+			out = append(out, w)
 		default:
 			plan.Remarkf(p.Selects, "%s keeps several services open; to narrow it: %s", p.Key(), r.Facts.Covering(p.Selects))
 		}
@@ -68,6 +70,17 @@ func (r *Run) findWide(plan *Plan) (out []*wideness) {
 		if !kept && (len(w.policies)+len(w.open) > 0 || (hasExcess && r.Opts.Answers[id] == exposure.Keep)) {
 			w.askAboutService(s.Name, r.Facts.Words, r.wideChoices())
 			out = append(out, w)
+		}
+	}
+	return out
+}
+
+// waitingJobs returns the services of the run that a policy selects although they do not run. Like the others, they need
+// policies of their own to replace it.
+func (r *Run) waitingJobs(p *ActivePolicy) (out []string) {
+	for _, s := range r.Report.Services {
+		if slices.Contains(p.Stopped, s.Name) && r.Facts.ModeOf(s.Name).Life == string(directory.BetweenRuns) {
+			out = append(out, s.Name)
 		}
 	}
 	return out
