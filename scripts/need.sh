@@ -3,7 +3,7 @@
 # packages; otherwise it lists them.
 # usage: need.sh build | lint | web | test | race | engines | test-system | demo | bench | daytwo | e2e | kernels | resolvers
 set -eu
-want=1.25
+want=1.26
 
 die() { printf '%s\n' "$*" >&2; exit 1; }
 
