@@ -155,7 +155,7 @@ daytwo: ## generated policy under scaling and failover of five real clustered se
 
 timelapse: ## false alerts and attacks found, in simulated weeks of CLUSTERS (5) clusters; SEED=N
 	@scripts/need.sh build
-	@BULKHEAD_CLUSTERS=$(or $(CLUSTERS),5) BULKHEAD_SEED=$(SEED) go test ./internal/node/enforce/dataplane -run 'TestTimelapse$$' -count=1 -timeout 0 -v | grep -vE '^ *(=== |--- PASS)'
+	@BULKHEAD_CLUSTERS=$(or $(CLUSTERS),5) BULKHEAD_SEED=$(SEED) go test ./internal/node/enforce/dataplane/integration -run 'TestTimelapse$$' -count=1 -timeout 0 -v | grep -vE '^ *(=== |--- PASS)'
 
 e2e: ## upstream's NetworkPolicy and ClusterNetworkPolicy suites on real clusters; the first run builds them, a quarter of an hour; KINDS="1:ipv4 3:dual" (root)
 	@scripts/need.sh test-system
@@ -324,7 +324,7 @@ rollback: ## run the previous release on the state and rules that this code leav
 
 age: ## memory and disk over 100,000 uniquely named jobs, on a simulated clock and kernel; JOBS=N
 	@scripts/need.sh build
-	go test ./internal/node/enforce/dataplane -run 'TestAge$$' -count=1 -timeout 0 -v -jobs $(or $(JOBS),100000)
+	go test ./internal/node/enforce/dataplane/integration -run 'TestAge$$' -count=1 -timeout 0 -v -jobs $(or $(JOBS),100000)
 
 release: ## image, packages, chart, manifests and kubectl plugin of the last commit into dist/; PLATFORMS=linux/amd64,darwin/arm64
 	@scripts/need.sh build

@@ -3,8 +3,14 @@ package dataplane
 import (
 	"errors"
 	"testing"
+	"time"
 
+	"github.com/bulkhead-firewall/bulkhead/flow"
+	"github.com/bulkhead-firewall/bulkhead/gossip"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/desired"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/hostnet"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/netsetup"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/env/envtest"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/store"
 	"github.com/bulkhead-firewall/bulkhead/internal/testkit/wait"
 	"github.com/bulkhead-firewall/bulkhead/policy"
@@ -13,12 +19,36 @@ import (
 // testManager returns a manager that has not opened the kernel, with the given policies active.
 func testManager(t *testing.T, policies ...string) *Manager {
 	t.Helper()
-	dp := NewTestManager(t)
+	e := envtest.New(t, time.Now)
+	dp := New(e, hostnet.New(e), desired.New(e), netsetup.New(e))
+	dp.Connect(Hooks{
+		Flow:       func(string, flow.Record) {},
+		Changed:    func(string) {},
+		Reconciled: func(string) {},
+		Listed:     func(string) (inInventory, inAPI bool) { return false, false },
+	})
+	dp.desired.Connect(desired.Hooks{
+		Dataplane:  dp,
+		Replicator: singleNode{},
+		NodeSees:   dp.NodeSees,
+		Edges:      func() []flow.Edge { return nil },
+		Overridden: func() map[store.PolicyRef]policy.Policy { return nil },
+		Applied:    func(*desired.Plan, time.Time, int) {},
+	})
+
 	for _, text := range policies {
 		applyPolicy(t, dp.desired, text)
 	}
 	return dp
 }
+
+// singleNode replicates nothing.
+type singleNode struct{}
+
+func (singleNode) ReplicatedKeys() *gossip.State                  { return nil }
+func (singleNode) Prepare(*desired.Plan) ([]gossip.Record, error) { return nil, nil }
+func (singleNode) Publish([]gossip.Record)                        {}
+func (singleNode) MarkActive([]gossip.Record, bool)               {}
 
 func applyPolicy(t *testing.T, state *desired.State, text string) {
 	t.Helper()

@@ -13,7 +13,7 @@ import (
 // server's node had time to report that it denied it.
 func TestStoppedIsNotHeld(t *testing.T) {
 	now := time.Now()
-	d := NewTestObserver(t, &now)
+	d := testObserver(t, &now)
 	service := func(name string) flow.End {
 		return flow.End{Kind: identity.Pod, Service: identity.Service{Namespace: "shop", Name: name}}
 	}

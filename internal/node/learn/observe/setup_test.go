@@ -1,15 +1,26 @@
-package observe_test
+package observe
 
 import (
 	"testing"
 	"time"
 
-	"github.com/bulkhead-firewall/bulkhead/internal/node/learn/observe"
-	"github.com/bulkhead-firewall/bulkhead/internal/node/nodetest"
+	"github.com/bulkhead-firewall/bulkhead/flow"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/dataplane"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/desired"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/hostnet"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/netsetup"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/env/envtest"
 )
 
-func init() {
-	observe.NewTestObserver = func(t *testing.T, now *time.Time) *observe.Observer {
-		return nodetest.Create(t, t.TempDir(), func() time.Time { return *now }).Observer
-	}
+// testObserver returns the observer of a single node without workloads.
+func testObserver(t *testing.T, now *time.Time) *Observer {
+	e := envtest.New(t, func() time.Time { return *now })
+	state, setup := desired.New(e), netsetup.New(e)
+	ob := New(e, state, setup, dataplane.New(e, hostnet.New(e), state, setup))
+	ob.Connect(Hooks{Cluster: singleNode{}})
+	return ob
 }
+
+type singleNode struct{ EdgeExchange }
+
+func (singleNode) RemoteEdges() []flow.Edge { return nil }

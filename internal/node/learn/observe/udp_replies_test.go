@@ -14,7 +14,7 @@ import (
 func TestUDPQuestions(t *testing.T) {
 	a, b, c, all := netip.MustParseAddr("10.0.0.1"), netip.MustParseAddr("10.0.0.2"), netip.MustParseAddr("10.0.0.3"), netip.MustParseAddr("239.255.255.250")
 	now := time.Now()
-	d := NewTestObserver(t, &now)
+	d := testObserver(t, &now)
 	for _, x := range []struct {
 		what         string
 		from, to     netip.Addr
@@ -46,7 +46,7 @@ func TestUDPQuestions(t *testing.T) {
 // is no answer to what was asked then.
 func TestClockAndUDPRequests(t *testing.T) {
 	now := time.Now().Add(5 * time.Hour)
-	d := NewTestObserver(t, &now)
+	d := testObserver(t, &now)
 	client, server := netip.MustParseAddr("10.88.0.2"), netip.MustParseAddr("10.88.0.3")
 	d.udpRequests.note(&flow.Record{Time: now, Client: client, Server: server, Protocol: identity.UDP, Port: 53})
 	d.FollowClock()

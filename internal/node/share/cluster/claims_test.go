@@ -50,7 +50,7 @@ func (n claimantNode) announce(pod, app string, addrs ...string) {
 // reported.
 func TestClaimsOfALiar(t *testing.T) {
 	block := netip.MustParsePrefix("10.4.1.0/24")
-	c := NewTestMember(t, "me")
+	c := testMember(t, "me")
 	join := func(conf gossip.Config) *gossip.Cluster {
 		g, err := gossip.Join(context.Background(), conf)
 		if err != nil {

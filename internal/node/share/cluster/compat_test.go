@@ -12,7 +12,7 @@ import (
 // TestDataOfOlderNode: what a node of a version before says of its workloads and edges is under the names of
 // this one.
 func TestDataOfOlderNode(t *testing.T) {
-	d := NewTestMember(t, "n1")
+	d := testMember(t, "n1")
 	api := identity.Workload{ID: "api", Namespace: "shop", Name: "shop-api-7d9f8c6b5-x2k9p", Source: identity.SourceCNI, Local: true,
 		Labels: identity.Labels{"app.kubernetes.io/name": "shop", "app.kubernetes.io/component": "api", "pod-template-hash": "7d9f8c6b5"}}
 	d.index.Upsert(api)

@@ -46,7 +46,7 @@ func TestReplaceClusterKey(t *testing.T) {
 	if _, err := d.ClusterKeys(t.Context(), api.KeyOrder{Do: api.KeysList}); err == nil || !strings.Contains(err.Error(), "not in a cluster") {
 		t.Errorf("alone: %v", err)
 	}
-	d = NewTestMember(t, "me")
+	d = testMember(t, "me")
 	d.Cluster = nodes[0]
 	wait.For(t, "two members", func() error {
 		if n := len(nodes[0].Members()); n != 2 {

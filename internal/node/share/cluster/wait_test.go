@@ -11,7 +11,7 @@ import (
 
 // TestOverwritten verifies that a change reports when a concurrent change on another node has won.
 func TestOverwritten(t *testing.T) {
-	c := NewTestMember(t, "a")
+	c := testMember(t, "a")
 	c.Cluster = &gossip.Cluster{State: gossip.NewState(gossip.StateConfig{Node: "a", Key: keyNumber(1), Now: time.Now, Broadcast: func(string, []byte, []byte) {}})}
 	mine := gossip.Record{Class: desired.ClassPolicy, Key: "Policy/shop/cart", Node: "a", Time: 5 << 16, Value: []byte("mine")}
 	if err := c.State.Put(mine); err != nil {

@@ -143,7 +143,7 @@ func (n *ageNode) startPod(namespace, name string, labels identity.Labels) datap
 	addr := n.nextAddr()
 	w := n.Dataplane.AddSimulated(store.Workload{ID: fmt.Sprintf("%064x", n.serial), Cookie: uint64(n.serial), Namespace: namespace, Name: name + "-x7k2p",
 		Labels: labels, Since: time.Now(), StartSeen: true, Interfaces: []store.Interface{{Name: "eth0", Addrs: []netip.Addr{addr}}}}, nil, time.Time{})
-	if err := n.Dataplane.Store(w); err != nil {
+	if err := n.Dataplane.StoreSimulated(w); err != nil {
 		n.t.Fatal(err)
 	}
 	return w

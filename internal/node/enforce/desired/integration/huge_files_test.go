@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
-	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/desired"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/nodetest"
 )
 
@@ -36,11 +36,11 @@ func TestHugeFileSets(t *testing.T) {
 	}
 	begin := time.Now()
 	r, err := d.Query.Apply(t.Context(), api.ApplyRequest{Files: []api.File{many(0, 10_000), many(10_000, 20_000)}})
-	if err != nil || len(r.Created) != desired.MaxPolicies {
-		t.Fatalf("%d policies: %d created, %v", desired.MaxPolicies, len(r.Created), err)
+	if err != nil || len(r.Created) != state.MaxPolicies {
+		t.Fatalf("%d policies: %d created, %v", state.MaxPolicies, len(r.Created), err)
 	}
-	t.Logf("%d policies: %v", desired.MaxPolicies, time.Since(begin))
-	count(desired.MaxPolicies)
+	t.Logf("%d policies: %v", state.MaxPolicies, time.Since(begin))
+	count(state.MaxPolicies)
 
 	mistake := many(20_000, 20_001)
 	mistake.Data = strings.Replace(mistake.Data, "podSelector: {}", "podSelector: {}, ingress: [{ports: [{port: 70000}]}]", 1)
@@ -66,11 +66,11 @@ func TestHugeFileSets(t *testing.T) {
 	if n := d.Desired.Snapshot().Generation; n != 1 {
 		t.Errorf("generation %d", n)
 	}
-	count(desired.MaxPolicies)
+	count(state.MaxPolicies)
 
 	begin = time.Now()
 	r, err = d.Query.Apply(t.Context(), api.ApplyRequest{Do: api.DoDelete, Files: []api.File{many(0, 10_000), many(10_000, 20_000)}})
-	if err != nil || len(r.Removed) != desired.MaxPolicies {
+	if err != nil || len(r.Removed) != state.MaxPolicies {
 		t.Fatalf("deleted: %d, %v", len(r.Removed), err)
 	}
 	t.Logf("deleted: %v", time.Since(begin))
@@ -79,5 +79,5 @@ func TestHugeFileSets(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Logf("rolled back: %v", time.Since(begin))
-	count(desired.MaxPolicies)
+	count(state.MaxPolicies)
 }

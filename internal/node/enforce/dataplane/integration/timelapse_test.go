@@ -17,6 +17,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/dnstest"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/resolve"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/node"
@@ -292,10 +293,11 @@ func (l *timelapse) looksUp(p *lapsedPod, host string) bool {
 	}
 	rules := state.Lookups{Mode: snapshot.Modes.ModeOf(resolve.PodPeer(me)), Active: snapshot.Policies.Set.Lookups(me)}
 	if rules.Enforced() {
-		p.w.SimulateLookup(host+".corp.example", false, rules)
+		searched := host + ".corp.example"
+		p.w.SimulateLookup(searched, dnstest.Query(searched, false), false, rules)
 		l.after(time.Second, p.w.ReportLookups)
 	}
-	return p.w.SimulateLookup(host, true, rules)
+	return p.w.SimulateLookup(host, dnstest.Query(host, false), true, rules)
 }
 
 // lookupPolicies restricts the services that have closed egress to the names that they have looked up.

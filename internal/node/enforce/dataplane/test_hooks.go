@@ -2,12 +2,10 @@ package dataplane
 
 import (
 	"context"
-	"testing"
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
-	"github.com/bulkhead-firewall/bulkhead/internal/kernel/dnstest"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/procinfo"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/routine"
@@ -15,10 +13,6 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/protocol/packet"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
-
-// NewTestManager returns a manager that has not opened the kernel.
-// It is set in setup_test.go, because the tests in this package cannot import nodetest.
-var NewTestManager func(*testing.T) *Manager
 
 // Simulated is a workload without a namespace.
 type Simulated = *workload
@@ -41,18 +35,17 @@ func (dp *Manager) RemoveSimulated(w *workload) {
 // SimulateResponse processes a DNS response without changing rules.
 func (w *workload) SimulateResponse(a flow.Answer) { _ = w.names.Allow(nil, a) }
 
-// Store stores the record of a workload, as an ADD does.
-func (dp *Manager) Store(w *workload) error { return dp.records.keep(w.Record()) }
+// StoreSimulated stores the record of a workload, as an ADD does.
+func (dp *Manager) StoreSimulated(w *workload) error { return dp.records.keep(w.Record()) }
 
 // ServeSimulated is the part of Serve that needs no kernel.
 func (dp *Manager) ServeSimulated(ctx context.Context) {
 	routine.All(ctx, dp.records.routineStore, dp.routineNames)
 }
 
-// SimulateLookup does the work of the query filter and of a resolver, and reports whether the query passed.
-func (w *workload) SimulateLookup(name string, exists bool, rules state.Lookups) bool {
+// SimulateLookup does the work of the query filter and of a resolver for the query in message, and reports whether it passed.
+func (w *workload) SimulateLookup(name string, message []byte, exists bool, rules state.Lookups) bool {
 	w.lookups.SetRules(w.scope.Identity(), rules)
-	message := dnstest.Query(name, false)
 	if rules.Verdict(name) == policy.Deny {
 		w.lookups.OnDenied(packet.Packet{Protocol: identity.UDP, Payload: message})
 		return false

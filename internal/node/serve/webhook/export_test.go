@@ -1,4 +1,0 @@
-package webhook
-
-// GenerateCredentials lets tests fill the Secret.
-var GenerateCredentials = generateCredentials
