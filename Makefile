@@ -28,7 +28,7 @@ SEED       ?=
 CHAINS     ?= bandwidth calico kata
 export KUBE_BIN ?= $(CURDIR)/.cache/kube/bin
 
-.PHONY: help quick build tools web docs screenshots test test-system slow bench bench-policy bench-cluster bench-scale bench-kube e2e upgrade protect probe transitions history clickhouse docker compose limits race nomad resolvers engines kernels eval daytwo timelapse attack lint demo cover fuzz netpol soak stories rollback age release clean
+.PHONY: help quick build tools web docs screenshots test test-system test-programs test-platforms slow bench bench-policy bench-cluster bench-scale bench-kube e2e upgrade protect probe transitions history clickhouse docker compose limits race nomad resolvers engines kernels eval daytwo timelapse attack lint demo cover fuzz netpol soak stories rollback age release clean
 
 # The targets for everyday work. `make help` lists them first, and all others as evaluations and upkeep.
 EVERYDAY := build quick test race test-system lint docs web demo release clean
@@ -40,7 +40,7 @@ help: ## this list
 	        print "\nEvaluations and upkeep:"; for (i = 1; i <= n; i++) if (names[i] in text) show(names[i]) }' $(MAKEFILE_LIST)
 
 # For the compiler: a sixth less work, for some more memory.
-build lint quick test race test-system: export GOGC := 400
+build lint quick test race test-programs test-platforms: export GOGC := 400
 build: ## build the programs into bin/
 	@scripts/need.sh build
 	@mkdir -p $(BIN)
@@ -75,16 +75,19 @@ quick: ## vet and test the packages that changed and their importers, without ro
 	@scripts/need.sh build
 	@BASE=$(BASE) scripts/quick.sh $(PKG)
 
-test race test-system: export BULKHEAD_REQUIRE_ROOT := 1
-test race test-system: export BULKHEAD_BIN := $(BIN)
-# The packages of a target, unless PKG names others. The browser tests are a separate module.
-TESTED   = $(or $(PKG),$$(scripts/packages.sh $@))
+test race test-programs test-platforms: export BULKHEAD_REQUIRE_ROOT := 1
+test race test-programs test-platforms: export BULKHEAD_BIN := $(BIN)
+race test-programs test-platforms: export TESTCACHE := off
+# The packages of a target, unless PKG names others, which includes their integration tests. The browser tests are a separate module.
+TESTED   = $(if $(PKG),$(PKG) $(wildcard $(addsuffix /integration,$(PKG:/=))),$$(scripts/packages.sh $@))
 TEST_UI  = (cd test/ui && ../../scripts/test.sh ui ./...)
+# The one test that `make test` leaves to test-programs, although it tests its package.
+MORE_STORIES := '^TestMoreStories$$'
 
-test: ## every test once, on the real kernel, except those of test-system; PKG=./firewall/..., SHUFFLE=on (root)
+test: ## the tests of the packages, real packets, the conformance corpus and ten stories; PKG=./daemon tests any package completely; SHUFFLE=on, TESTCACHE=off (root)
 	@scripts/need.sh build
 	@scripts/prepare-tests.sh $(BIN) $(TESTED)
-	@$(if $(filter-out ./test/ui%,$(TESTED)),scripts/test.sh test $(filter-out ./test/ui%,$(TESTED)))
+	@$(if $(filter-out ./test/ui%,$(TESTED)),scripts/test.sh test $(if $(PKG),,-skip $(MORE_STORIES)) $(filter-out ./test/ui%,$(TESTED)))
 	@$(if $(filter ./test/ui%,$(PKG)),$(TEST_UI))
 
 # The tests hardly run the largest dependencies, so the second build of those is not optimized.
@@ -96,19 +99,31 @@ race: ## the race detector on the packages that start goroutines; PKG= names oth
 	@CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 scripts/test.sh race -race \
 	  $(foreach module,$(RARELY_RUN),'-gcflags=$(module)/...=-N -l -dwarf=false') $(TESTED)
 
-test-system: ## the tests that need a container engine, a Kubernetes cluster, a systemd host or a browser (root)
+test-system: ## all tests that `make test` leaves out: test-programs and test-platforms (root)
+	@$(MAKE) --no-print-directory --keep-going test-programs test-platforms
+
+test-programs: ## the suites that run whole programs, such as daemon and most of test/, and the other fixed stories (root)
+	@scripts/need.sh build
+	@scripts/prepare-tests.sh $(BIN) $$(scripts/packages.sh $@) ./test/story
+	@failed=; \
+	scripts/test.sh programs $$(scripts/packages.sh $@) || failed=1; \
+	scripts/test.sh stories ./test/story -run $(MORE_STORIES) || failed=1; \
+	[ -z "$$failed" ]
+
+test-platforms: ## the tests that need a container engine, a Kubernetes cluster, a systemd host or a browser (root)
 	@scripts/need.sh test-system
 	@$(MAKE) --no-print-directory -s tools
 	@failed=; \
 	scripts/report.sh cluster sh -c 'test/kube/chart.sh -json 2>&1' || failed=1; \
-	scripts/test.sh stories -tags grpcnotrace,stories ./test/story -run TestSlowStories || failed=1; \
+	scripts/test.sh slow-stories -tags grpcnotrace,stories ./test/story -run TestSlowStories || failed=1; \
 	scripts/test.sh engines $$(scripts/packages.sh engines) || failed=1; \
 	$(TEST_UI) || failed=1; \
 	[ -z "$$failed" ]
 
-slow: ## the slowest tests of the last `make test`
+slow: ## build and test time of each package, and the slowest tests, of the last `make test`; RUN=programs, race or engines
 	@scripts/need.sh build
-	@go run $(GOTESTSUM) tool slowest --jsonfile .cache/test.json --threshold 3s
+	@scripts/slow.sh $(or $(RUN),test)
+	@go run $(GOTESTSUM) tool slowest --jsonfile .cache/$(or $(RUN),test).json --threshold 3s
 
 # The folder is named by the commit, so that a branch as the baseline is built again when it moves.
 BASELINE_BIN   = .cache/$(shell git rev-parse --short=7 '$(BASELINE)^{commit}' 2>/dev/null)

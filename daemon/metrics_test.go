@@ -38,7 +38,7 @@ func receiver(t *testing.T, name string) string {
 		_, err = os.Stat(path)
 	}
 	if err != nil {
-		t.Skipf("%v; run: make test", err)
+		t.Skipf("%v; run: make test PKG=./daemon", err)
 	}
 	return path
 }

@@ -21,11 +21,12 @@ package_of() {
   [ "$(cd "$dir" && go env GOMOD)" != "$PWD/go.mod" ] || echo "./$dir"
 }
 
-# importers_of prints the packages that have tests, and whose code or tests import one of the given packages.
+# importers_of prints the packages that have tests, and whose code or tests import one of the given packages,
+# and the integration tests of those.
 importers_of() {
   local imports='{{join .Imports " "}} {{join .TestImports " "}} {{join .XTestImports " "}}'
   go list -f "{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}} $imports {{end}}" ./... |
-    grep -F "$(go list -f ' {{.ImportPath}} ' "$@")" | cut -d ' ' -f 1
+    grep -F "$(go list -f ' {{.ImportPath}} {{"\n"}}{{.ImportPath}}/integration ' "$@")" | cut -d ' ' -f 1
 }
 
 packages=("$@")

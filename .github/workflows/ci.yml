@@ -19,7 +19,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        part: [checks, test, race, test-system]
+        part: [checks, test, race, test-programs, test-platforms]
     runs-on: ubuntu-24.04
     timeout-minutes: 90 # the first run also builds Kubernetes for the test cluster
     steps:

@@ -9,6 +9,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/testkit/roottest"
 )
 
 // Ctrl-C in the middle leaves as little behind as a demo that ends by itself. The whole demo is run
@@ -58,14 +60,14 @@ func TestInterruptedDemoLeavesNothing(t *testing.T) {
 // programs is where `make tools` put them; BULKHEAD_BIN says so in `make test`.
 func programs(t *testing.T) string {
 	t.Helper()
-	must := os.Getenv("BULKHEAD_REQUIRE_ROOT") == "1"
+	roottest.Need(t)
 	bin := os.Getenv("BULKHEAD_BIN")
 	switch {
-	case bin != "" && os.Geteuid() == 0:
-		return bin
-	case must:
-		t.Fatalf("BULKHEAD_REQUIRE_ROOT=1, but uid is %d and BULKHEAD_BIN is %q", os.Geteuid(), bin)
+	case bin != "":
+	case os.Getenv("BULKHEAD_REQUIRE_ROOT") == "1":
+		t.Fatal("BULKHEAD_REQUIRE_ROOT=1, but BULKHEAD_BIN is empty")
+	default:
+		t.Skip("needs BULKHEAD_BIN, the folder of the programs; run: make test PKG=./examples/demo")
 	}
-	t.Skip("needs root and BULKHEAD_BIN, the folder of the programs; run: make test")
-	return ""
+	return bin
 }

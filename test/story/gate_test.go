@@ -18,10 +18,37 @@ var fixedSeeds = map[uint64]string{1: "compose", 2: "compose-folder", 3: "cni", 
 // seedPrefix begins the name of a generated story.
 const seedPrefix = "seed-"
 
-// TestStories plays the stories that once broke a law, and some generated ones.
+// everydayStories names the fixed stories that `make test` plays. They cover each platform that starts quickly.
+var everydayStories = []string{
+	"seed-1", "seed-2", "seed-3", "seed-4",
+	"alias-moves", "close-node", "deny-during-partition", "nri", "rename-in-closed-project", "way-out",
+}
+
+// TestStories plays some generated stories, and some that once broke a law.
 func TestStories(t *testing.T) {
 	roottest.Need(t)
-	playAll(t, fixedStories(t, false))
+	everyday, _ := splitStories(t)
+	playAll(t, everyday)
+}
+
+// TestMoreStories plays the other fixed stories. The Makefile selects it by name.
+func TestMoreStories(t *testing.T) {
+	roottest.Need(t)
+	_, others := splitStories(t)
+	playAll(t, others)
+}
+
+// splitStories divides the fixed stories of the platforms that start quickly.
+func splitStories(t *testing.T) (everyday, others map[string]func() result) {
+	everyday, others = map[string]func() result{}, fixedStories(t, false)
+	for _, name := range everydayStories {
+		if others[name] == nil {
+			t.Fatalf("everydayStories: %s is no fixed story of a platform that starts quickly; name another", name)
+		}
+		everyday[name] = others[name]
+		delete(others, name)
+	}
+	return everyday, others
 }
 
 // fixedStories returns the stories for the slow platforms, or for the others, by name.

@@ -23,6 +23,21 @@ func TestPackagesAreCompiledOnce(t *testing.T) {
 	}
 }
 
+// TestEachPackageHasOneTarget verifies that CI, which runs all of these groups, tests each package exactly once.
+func TestEachPackageHasOneTarget(t *testing.T) {
+	groupsOf := map[string][]string{}
+	for _, name := range []string{"test", "test-programs", "engines"} {
+		for _, dir := range lines(t, "scripts/packages.sh", name) {
+			groupsOf[dir] = append(groupsOf[dir], name)
+		}
+	}
+	for _, path := range lines(t, "go", "list", "-f", "{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}", "./...") {
+		if got := groupsOf["."+strings.TrimPrefix(path, module)]; len(got) != 1 {
+			t.Errorf("%s is in the groups %v of scripts/packages.sh, want one", path, got)
+		}
+	}
+}
+
 // lines returns the output of a command.
 func lines(t *testing.T, name string, args ...string) []string {
 	t.Helper()
