@@ -20,11 +20,11 @@ const seedPrefix = "seed-"
 
 // everydayStories names the fixed stories that `make test` plays. They cover each platform that starts quickly.
 var everydayStories = []string{
-	"seed-1", "seed-2", "seed-3", "seed-4",
-	"alias-moves", "close-node", "deny-during-partition", "nri", "rename-in-closed-project", "way-out",
+	"alias-moves", "call-recurs-after-crash", "close-node", "deny-during-partition", "nri",
+	"release-needs-resolver-cni", "rename-in-closed-project", "seed-2", "undo-of-alert", "way-out",
 }
 
-// TestStories plays some generated stories, and some that once broke a law.
+// TestStories plays a generated story, and some that once broke a law.
 func TestStories(t *testing.T) {
 	roottest.Need(t)
 	everyday, _ := splitStories(t)
