@@ -1,6 +1,7 @@
 package firewall
 
 import (
+	"bytes"
 	"net"
 	"testing"
 
@@ -34,6 +35,20 @@ func TestFallbackLimitsHandMadeSegments(t *testing.T) {
 			t.Errorf("%s: arrived=%v", row.name, got)
 		}
 	}
+}
+
+// Later fragments have no ports. A record of their data would let the workload send from any port that its client names.
+func TestLaterFragmentsRecordNoPorts(t *testing.T) {
+	eachCrowdLab(t, nil, func(l *crowdLab) {
+		go echoUDP(l.socket(l.pod, 80))
+		l.apply(policy.Enforce, both(egress(), ingress(l.wholeCrowd()...)))
+		if !exchange(l.call("udp", 0), bytes.Repeat([]byte{0, 81}, 2000), kerneltest.Patience(true)) {
+			l.Fatal("the fragmented request got no response")
+		}
+		if n := l.elements("served"); n != 1 {
+			l.Errorf("%d requests recorded, want only that for port 80", n)
+		}
+	})
 }
 
 // When the guard cannot record another reset, denied clients stay denied and allowed ones pass.

@@ -95,6 +95,12 @@ func (s Family) laterFragment() nft.Clause {
 	}
 }
 
+// skipLaterFragments keeps later fragments from the rules of a chain that record ports. Many kernels read the ports of
+// such a fragment from its data or, with IPv6, from its flow label.
+func (s Family) skipLaterFragments(c *nft.Chain) {
+	c.Add("has no ports to record", s.laterFragment(), Accept())
+}
+
 // moreFragments matches all IPv6 fragments except the last of each packet.
 func moreFragments() nft.Clause {
 	return nft.Clause{Text: "frag more-fragments 1", Exprs: []expr.Any{fragmentField("", 3, 1).Load(1), Mask(1), Equal(1)}}

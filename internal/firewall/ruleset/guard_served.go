@@ -115,6 +115,7 @@ func (g guard) recordPing(s Family) *nft.Rule {
 // pingedChain records an echo request, so that its reply may leave.
 func (g guard) pingedChain(s Family) *nft.Chain {
 	c := &nft.Chain{Name: "pinged" + s.Digit(), Records: true}
+	s.skipLaterFragments(c)
 	request, _ := s.EchoTypes()
 	echo := s.Key(s.SrcAddr(), ProtocolField(), s.EchoID())
 	c.Add("", s.ICMPType(request, request), echo.Refresh("served"+s.Digit(), 0), Accept())
@@ -146,6 +147,7 @@ func (g guard) servedRules(s Family, exact nft.Clause) *nft.Chain {
 // rememberChain records a request in the reply set, or its local port if that set is full.
 func (g guard) rememberChain(s Family) *nft.Chain {
 	c := &nft.Chain{Name: "remember" + s.Digit(), Records: true}
+	s.skipLaterFragments(c)
 	key := func(proto string) Lookup { return s.Key(s.SrcAddr(), ProtocolField(), DstPort(proto)) }
 	c.Add("", udp(), key("udp").Refresh("served"+s.Digit(), 0), Accept())
 	s.rememberTCP(c.Add, key("tcp"))
