@@ -58,7 +58,7 @@ func TestProtocolOfEdge(t *testing.T) {
 			c.Close()
 		}
 		if got := d.spoken(); got[5432] != "PostgreSQL" || got[443] != "TLS pay.example.com" {
-			return fmt.Errorf("spoken: %q", got)
+			return fmt.Errorf("spoken: %v", got)
 		}
 		return nil
 	})
