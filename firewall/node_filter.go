@@ -2,6 +2,7 @@ package firewall
 
 import (
 	"errors"
+	"net/netip"
 
 	"github.com/bulkhead-firewall/bulkhead/internal/firewall/nodefilter"
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
@@ -15,10 +16,24 @@ func OpenNodeFilter(g *Guards) (*nodefilter.Filter, error) {
 	}
 	cfg.Socket.CommitThrough(g.sock, g.commit)
 	f := nodefilter.New(cfg)
-	if err := f.Inherit(); err != nil {
+	if err := inheritNodeFilter(f); err != nil {
 		return nil, errors.Join(err, f.Close())
 	}
 	return f, nil
+}
+
+// inheritNodeFilter takes over the tables of a previous daemon. They get the current addresses of the node in the same
+// transaction, so that a closed node stays closed.
+func inheritNodeFilter(f *nodefilter.Filter) error {
+	list, err := NodeAddrs()
+	if err != nil {
+		return err
+	}
+	var addrs []netip.Addr
+	for _, a := range list {
+		addrs = append(addrs, a.Addr)
+	}
+	return errors.Join(f.SetNodeAddrs(addrs), f.Inherit())
 }
 
 // nodeFilterConfig opens a socket in the caller's namespace.

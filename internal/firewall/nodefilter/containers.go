@@ -62,6 +62,7 @@ func containersTable(canReject bool) *nft.Table {
 		denied.Add("", ruleset.Drop())
 		t.Chains = append(t.Chains, recorded, denied)
 		t.Sets = append(t.Sets, clientRecordSets(s)...)
+		t.Sets = append(t.Sets, nodeAddrSet(s))
 
 		for _, x := range []struct{ ports, groups, then string }{
 			{probesSet, podsSet, denied.Name}, {watchedSet, podsSet, recorded.Name},
@@ -72,7 +73,7 @@ func containersTable(canReject bool) *nft.Table {
 			for level := 1; level <= cgroups.MaxLevel; level++ {
 				c.Add("", socketGroup(level, "@"+x.groups, &expr.Lookup{SourceRegister: 1, SetName: x.groups}), ruleset.GoTo(x.then))
 			}
-			output.Add("", nodePort(s).In(x.ports+n), fromOwnAddress(), ruleset.GoTo(c.Name))
+			addForOwnClients(output, s, nodePort(s).In(x.ports+n), ruleset.GoTo(c.Name))
 			t.Chains = append(t.Chains, c)
 			t.Sets = append(t.Sets, &nft.Set{Name: x.ports + n, Key: flowKey(s)[:3]})
 		}

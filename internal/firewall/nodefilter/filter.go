@@ -6,6 +6,7 @@ import (
 	"runtime"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
 )
@@ -13,6 +14,7 @@ import (
 // Filter manages the node's tables for all local workloads. It is safe for concurrent use.
 //
 // After an error the Filter keeps the requested rules, and [Filter.Start] and [Filter.Read] retry writing them.
+// Meanwhile [Filter.Refusal] returns the error for each workload that needs them.
 type Filter struct {
 	mu         sync.Mutex
 	kernel     kernel
@@ -24,6 +26,8 @@ type Filter struct {
 	own        keyedTable[ownKey] // the table for the node's own clients
 	containers containers
 	noNATAt    uint32 // the last generation of the node's ruleset that was found to have no NAT chain; zero if unknown
+
+	refusals atomic.Pointer[map[string]error] // by workload; nil while the kernel has every table
 }
 
 // Config describes the node's namespace.
@@ -50,7 +54,7 @@ func New(cfg Config) *Filter {
 // Inherit takes over the rules that a previous daemon left, except those for masqueraded clients. Call it first.
 func (f *Filter) Inherit() error {
 	f.mu.Lock()
-	defer f.mu.Unlock()
+	defer f.unlock()
 	// A holder that has not responded yet may still own the table. The next flush retries, and reports an error.
 	f.groups.lost = f.groups.inherit(f.kernel) != nil
 	return errors.Join(f.backends.inherit(f.kernel, firstAddr), f.published.inherit(f.kernel, slotOf),
@@ -61,7 +65,7 @@ func (f *Filter) Inherit() error {
 // records their policies, and the table of a previous daemon stays in effect.
 func (f *Filter) Start() error {
 	f.mu.Lock()
-	defer f.mu.Unlock()
+	defer f.unlock()
 	if m := &f.masquerade; m.layout != nil && !f.kernel.Lost(m.layout.table, f.kernel.flags) {
 		return nil
 	}
@@ -88,7 +92,7 @@ func (f *Filter) PutIngress(id string, in Ingress) error {
 // PutEgress sets the rules for the Service backends of a workload to the union of the given ones.
 func (f *Filter) PutEgress(id string, rules ...Egress) error {
 	f.mu.Lock()
-	defer f.mu.Unlock()
+	defer f.unlock()
 	clients := f.workloads.setEgress(f.workloads.get(id), rules)
 	f.refreshBackends(clients)
 	return f.backends.flush(f.kernel)
@@ -139,13 +143,13 @@ func (f *Filter) update(change func()) error {
 	change()
 	err := errors.Join(f.backends.flush(f.kernel), f.published.flush(f.kernel), f.flushOwnClients())
 	planned := f.masquerade.pending
-	f.mu.Unlock()
+	f.unlock()
 	if planned == nil {
 		return err
 	}
 	runtime.Gosched() // lets concurrent updates add their plans
 	f.mu.Lock()
-	defer f.mu.Unlock()
+	defer f.unlock()
 	if f.masquerade.pending == planned { // otherwise another update has committed the plans
 		err = errors.Join(err, f.masquerade.release(f.kernel, f.workloads.claimed))
 	}
@@ -155,7 +159,7 @@ func (f *Filter) update(change func()) error {
 // DropInheritedEgress removes the previous daemon's rules for the Service backends of the matching clients.
 func (f *Filter) DropInheritedEgress(match func(client netip.Addr) bool) error {
 	f.mu.Lock()
-	defer f.mu.Unlock()
+	defer f.unlock()
 	f.backends.dropInherited(match)
 	return f.backends.flush(f.kernel)
 }
@@ -165,7 +169,7 @@ func (f *Filter) DropInheritedEgress(match func(client netip.Addr) bool) error {
 // kept.
 func (f *Filter) Prune(keep func(netip.Addr) bool, keepPorts bool) error {
 	f.mu.Lock()
-	defer f.mu.Unlock()
+	defer f.unlock()
 	gone := func(a netip.Addr) bool { return !keep(a) }
 	f.backends.dropInherited(gone)
 	f.published.dropInherited(func(slot) bool { return !keepPorts })

@@ -27,6 +27,7 @@ type groups struct {
 	table    *nft.Table // the table as last written to the kernel; nil if there is none
 	stale    bool       // there are changes that have not been written yet
 	lost     bool       // the kernel's state is unknown
+	refused  error      // why the latest attempt to start over failed
 	writes   uint64
 	former   []formerTable
 	counters counters
@@ -68,7 +69,7 @@ func (f *Filter) PutDenials(id string, addrs []netip.Addr, denials []policy.Shar
 		names[i] = denialName(&denials[i])
 	}
 	f.mu.Lock()
-	defer f.mu.Unlock()
+	defer f.unlock()
 	for i, d := range denials {
 		f.groups.add(names[i], d)
 	}
@@ -169,8 +170,10 @@ func (g *groups) flush(k kernel) error {
 		err = g.write(k)
 	}
 	if err != nil {
-		return fmt.Errorf("filter AddressGroups: %w", err)
+		g.refused = fmt.Errorf("filter AddressGroups: %w", err)
+		return g.refused
 	}
+	g.refused = nil
 	g.lost = false
 	return g.release(k, func(a netip.Addr) bool { return g.users[a].id != "" })
 }

@@ -51,7 +51,7 @@ func (k kernel) eachElement(t *nft.Table, set *nft.Set, f func(key string, packe
 func (f *Filter) Translates() (bool, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.masquerade.layout != nil || tracksOrHasLegacyNAT() {
+	if f.masquerade.layout != nil || f.masquerade.refused != nil || tracksOrHasLegacyNAT() {
 		return true, nil
 	}
 	generation, err := f.kernel.Generation()

@@ -22,8 +22,10 @@ type keyedTable[K comparable] struct {
 	inherited map[K][]element // the elements that a previous daemon left in the kernel
 	written   map[K][]element // the union of both at the last flush
 	touched   map[K]bool      // keys whose written elements may be out of date
+	nodeAddrs []element       // the elements of nodeSet, which belong to no key
 	active    bool            // the table may exist
 	dirty     bool            // the kernel's state is unknown
+	refused   error           // why the latest repair failed
 	counters  counters
 }
 
@@ -58,7 +60,7 @@ func (t *keyedTable[K]) inherit(k kernel, keyOf func(*nft.Set, nft.Element) K) e
 		return nil
 	}
 	for _, s := range st.Table.Sets {
-		if ours := t.table.Set(s.Name); ours == nil || !nft.SameKind(ours, s) {
+		if ours := t.table.Set(s.Name); ours == nil || !nft.SameKind(ours, s) || strings.TrimRight(s.Name, "46") == nodeSet {
 			continue
 		}
 		for _, e := range s.Members {
@@ -124,6 +126,24 @@ func (t *keyedTable[K]) flush(k kernel) error {
 	case !t.active: // repair creates the table
 		return t.repair(k)
 	}
+	return t.replace(k, before, after)
+}
+
+// setNodeAddrs sets the sorted elements of nodeSet. They do not make the table necessary.
+func (t *keyedTable[K]) setNodeAddrs(k kernel, elements []element) error {
+	before := t.nodeAddrs
+	t.nodeAddrs = elements
+	switch {
+	case t.dirty:
+		return t.repair(k)
+	case !t.active || slices.Equal(before, elements):
+		return nil
+	}
+	return t.replace(k, before, elements)
+}
+
+// replace exchanges some elements of the active table for others.
+func (t *keyedTable[K]) replace(k kernel, before, after []element) error {
 	if err := k.commit(diff(t.with(before), t.with(after))...); err != nil {
 		return t.repair(k)
 	}
@@ -152,7 +172,7 @@ func (t *keyedTable[K]) repair(k kernel) error {
 	var want *nft.Table
 	if len(t.written) > 0 {
 		lists := slices.Collect(maps.Values(t.written))
-		want = t.with(slices.Concat(lists...))
+		want = t.with(slices.Concat(append(lists, t.nodeAddrs)...))
 	}
 	have, err := k.TakeOver(t.table, k.flags, false)
 	if err == nil {
@@ -164,8 +184,10 @@ func (t *keyedTable[K]) repair(k kernel) error {
 	}
 	t.dirty = err != nil
 	if err != nil {
-		return fmt.Errorf("%s: %w", t.purpose, err)
+		t.refused = fmt.Errorf("%s: %w", t.purpose, err)
+		return t.refused
 	}
+	t.refused = nil
 	t.active = want != nil
 	return nil
 }

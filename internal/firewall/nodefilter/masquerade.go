@@ -27,6 +27,7 @@ const MasqueradeTable = nftnames.GuardPrefix + "masqueraded-clients"
 type masquerade struct {
 	layout   *masqueradeLayout // layout of the active table, including pending changes; nil if there is none
 	pending  *pendingPlans     // may be nil
+	refused  error             // why there is no active table although one is needed
 	former   []formerTable
 	counters counters
 }
@@ -40,6 +41,7 @@ type pendingPlans struct {
 // start activates a new table. All existing tables, including one left in an unknown state by an error, become former
 // tables.
 func (m *masquerade) start(k kernel, workloads map[string]*workload) (err error) {
+	defer func() { m.refused = err }()
 	m.flush(k)
 	m.layout = nil
 	m.counters = nil
@@ -106,6 +108,7 @@ func (m *masquerade) flush(k kernel) {
 		if err := k.commit(changes...); err != nil {
 			m.layout = nil
 			p.err = fmt.Errorf("filter masqueraded clients: %w", err)
+			m.refused = p.err
 			return
 		}
 	}

@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/google/nftables/expr"
-	"golang.org/x/sys/unix"
 
 	"github.com/bulkhead-firewall/bulkhead/internal/firewall/ruleset"
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
@@ -63,6 +62,7 @@ func ownClientsTable(canReject bool) *nft.Table {
 			icmpType = nft.ICMPv6Type
 		}
 		t.Sets = append(t.Sets,
+			nodeAddrSet(s),
 			&nft.Set{Name: closedSet + n, Key: nft.Key{a}},
 			&nft.Set{Name: rejectSet + n, Key: nft.Key{a}},
 			&nft.Set{Name: openProtocolsSet + n, Key: nft.Key{a, nft.InetProto}},
@@ -74,8 +74,7 @@ func ownClientsTable(canReject bool) *nft.Table {
 		t.Sets = append(t.Sets, recordSets(refusedSet+n, flowKey(s), "server . protocol . port . client")...)
 		t.Chains = append(t.Chains, ownClientChains(s, canReject)...)
 
-		// IPVS sends the packets of other clients through the output hook too.
-		output.Add("", s.Key(s.DstAddr()).In(closedSet+n), fromOwnAddress(), ruleset.GoTo("client"+n))
+		addForOwnClients(output, s, s.Key(s.DstAddr()).In(closedSet+n), ruleset.GoTo("client"+n))
 		front := s.Key(ruleset.ProtocolField(), ruleset.DstPort("th"))
 		open := ruleset.Priority().Refresh(recentSet, 0)
 		input.Add("opens its own front, and any front", front.MapToPriority(frontsSet+n), open, ruleset.ClearPriority(), open)
@@ -129,16 +128,4 @@ func portBlock() ruleset.Field {
 		return &expr.Payload{DestRegister: r, Base: expr.PayloadBaseTransportHeader, Offset: 2, Len: 1}
 	}
 	return ruleset.Field{Text: "@th,16,8", Size: 4, Load: load}
-}
-
-// fromOwnAddress matches packets whose source is an address of the node.
-func fromOwnAddress() nft.Clause { return isOwnAddress("saddr", expr.Fib{FlagSADDR: true}) }
-
-// toOwnAddress matches packets whose destination is an address of the node.
-func toOwnAddress() nft.Clause { return isOwnAddress("daddr", expr.Fib{FlagDADDR: true}) }
-
-func isOwnAddress(field string, lookup expr.Fib) nft.Clause {
-	lookup.Register, lookup.ResultADDRTYPE = 1, true
-	local := binary.NativeEndian.AppendUint32(nil, unix.RTN_LOCAL)
-	return nft.Clause{Text: "fib " + field + " type local", Exprs: []expr.Any{&lookup, ruleset.Equal(local...)}}
 }

@@ -52,7 +52,7 @@ func publishedTable(canReject bool) *nft.Table {
 		t.Chains = append(t.Chains, publishedChains(s, canReject)...)
 		input.Add("", nodePort(s).In(publishedSet+n), ruleset.GoTo("client"+n))
 		own.Add("", nodePort(s).In(closedSet+n), ruleset.GoTo("deny"+n))
-		dialed.Add("", ctStateNew(), nodePort(s).In(publishedSet+n), toOwnAddress(), ruleset.GoTo(ownCallsSet+n))
+		dialed.Add("", ruleset.OnLoopback(true), ctStateNew(), nodePort(s).In(publishedSet+n), ruleset.GoTo(ownCallsSet+n))
 		response := s.Key(s.SrcAddr(), ruleset.ProtocolField(), ruleset.SrcPort("th"), s.DstAddr())
 		output.Add("", ctReply(), response.In(deniedClientSet+n), ruleset.GoTo(revoked.Name))
 	}

@@ -156,7 +156,7 @@ func (w *workload) containerRecord(r flow.Record, h hit) flow.Record {
 // error it still returns the records of the other tables.
 func (f *Filter) Read() (records []flow.Record, err error) {
 	f.mu.Lock()
-	defer f.mu.Unlock()
+	defer f.unlock()
 	addClient := func(h hit, masqueraded bool) {
 		r := decodeFlow(h.key)
 		r.Masqueraded = masqueraded

@@ -24,7 +24,7 @@ func (w *workload) apply(ctx context.Context, g *nsHandle, spec firewall.Spec, q
 // update writes the rules if they differ from the active ones.
 func (w *workload) update(ctx context.Context, g *nsHandle, spec firewall.Spec, quarantined bool, cause string) error {
 	active := w.Active()
-	if active.known() != nil && active.Spec.Equal(spec) && !w.lookups.Unapplied() {
+	if active.known() != nil && active.Spec.Equal(spec) && w.lookups.Refusal() == nil {
 		g.backends.Finish(ctx, g.ns)
 		return nil
 	}
@@ -97,7 +97,7 @@ func (w *workload) write(g *nsHandle, rules *firewall.Ruleset, learned []firewal
 	return changes, err
 }
 
-// applyRules applies rules. If only the node's filter for DNS queries fails, that is a warning and not an error.
+// applyRules applies rules. If only the node's filter for DNS queries fails, the rules are active but unconfirmed.
 func (w *workload) applyRules(g *nsHandle, rules *firewall.Ruleset, learned []firewall.Learned) (changes int, err error) {
 	changes, err = g.ns.ApplyLearned(rules, learned)
 	if err != nil && !errors.Is(err, queryfilter.ErrNotApplied) {

@@ -169,6 +169,9 @@ func (dp *Manager) UpdateNodeAddrs() {
 	dp.nodeAddrs.mu.Lock()
 	defer dp.nodeAddrs.mu.Unlock()
 	addrs := dp.host.Addrs()
+	if dp.backends != nil { // first, because the workloads admit every call from the addresses in the index
+		dp.backends.SetAddrs(addrs)
+	}
 	for _, s := range dp.cfg.NodeSources {
 		addrs = append(addrs, s.Addrs()...)
 	}

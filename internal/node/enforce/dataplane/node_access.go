@@ -1,6 +1,7 @@
 package dataplane
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/bulkhead-firewall/bulkhead/flow"
@@ -45,15 +46,16 @@ func (w *workload) serveNode(g *nsHandle, f *facts, limits constraints) {
 	}
 }
 
-// nodeFault explains why the node can reach a workload against policy, or returns "".
+// nodeFault explains why the tables on the node do not apply a workload's policy, or returns "".
 func (w *workload) nodeFault() string {
 	if w.probesUnknown.Load() {
 		return "its node may reach every port, because its probes are unknown until the Kubernetes API lists the pod"
 	}
-	if a := w.nodeAccess.Load(); a != nil && a.Stops() {
-		if err := w.dp.backends.Failure(); err != nil {
-			return "its node may reach every port: " + err.Error()
-		}
+	if w.dp.backends == nil {
+		return ""
+	}
+	if err := cmp.Or(w.dp.backends.Refusal(w.id), w.lookups.Refusal()); err != nil {
+		return "the kernel refused a table on its node, so denied traffic may pass: " + err.Error()
 	}
 	return ""
 }

@@ -45,7 +45,6 @@ type Node struct {
 
 	grouped groupListing
 	tracked atomic.Bool // the node tracked connections before it had a shared group
-	failure atomic.Pointer[error]
 
 	mu       sync.Mutex
 	listed   listing
@@ -74,6 +73,16 @@ func (n *Node) Start() {
 		}
 	}
 }
+
+// SetAddrs sets the addresses of the node's interfaces. Call it before a workload admits a new one.
+func (n *Node) SetAddrs(addrs []netip.Addr) {
+	if err := n.filter.SetNodeAddrs(addrs); err != nil { // Run clears the warning when it has written the rules again
+		n.warnFilter(err)
+	}
+}
+
+// Refusal returns why the kernel lacks a table on the node that a workload needs, or nil.
+func (n *Node) Refusal(workload string) error { return n.filter.Refusal(workload) }
 
 // Restored replaces the previous daemon's rules. Call it when all running workloads are in the index.
 func (n *Node) Restored() {
@@ -207,7 +216,6 @@ func connectionsOf(byAddr map[netip.Addr][]conntrack.Connection, addrs []netip.A
 }
 
 func (n *Node) warnFilter(err error) {
-	n.failure.Store(&err)
 	n.warn("node filter", "denied connections may pass through Services, node ports and published ports", err)
 }
 

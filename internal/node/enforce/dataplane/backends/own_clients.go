@@ -73,11 +73,3 @@ func (c *Client) endOwnClients(ctx context.Context, ns *firewall.Namespace) {
 
 // OpenProbes returns why pods in the node's network can reach the ports of probes, or nil if they cannot.
 func (n *Node) OpenProbes() error { return n.filter.OpenProbes() }
-
-// Failure returns the error of the latest attempt to write or read the filter, or nil.
-func (n *Node) Failure() error {
-	if err := n.failure.Load(); err != nil {
-		return *err
-	}
-	return nil
-}

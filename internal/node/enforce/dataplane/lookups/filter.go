@@ -122,9 +122,9 @@ func (w *Watcher) Written(err error) {
 	w.unwritten = err
 }
 
-// Unapplied reports whether the last attempt to write the node's filter failed.
-func (w *Watcher) Unapplied() bool {
+// Refusal returns the error of the last attempt to write the node's filter, or nil.
+func (w *Watcher) Refusal() error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return w.unwritten != nil
+	return w.unwritten
 }

@@ -168,7 +168,7 @@ func (w *Watcher) Poll(ns *firewall.Namespace, due monitor.Due) {
 	w.Follow(w.scope.Spec())
 	wasInconclusive := !w.site.checked && w.Problem() != nil
 	w.Applied(ns)
-	if wasInconclusive || w.Unapplied() || w.outdated() {
+	if wasInconclusive || w.Refusal() != nil || w.outdated() {
 		w.owner.Reconcile()
 	}
 }
