@@ -58,7 +58,7 @@ web: ## type-check, lint and test the map, and build it into web/dist, which is 
 docs: ## regenerate the generated parts of the manual
 	@scripts/need.sh build
 	@go test -count=1 -p 1 -run 'Reference$$|TestLimits$$' ./test/structure ./alert ./cmd/bulkhead ./cmd/bulkhead-cni ./cmd/bulkhead-lab \
-	  ./daemon ./internal/node/platform/config ./policy/lint ./test/manual -update
+	  ./daemon ./firewall ./internal/node/platform/config ./policy/lint ./test/manual -update
 
 screenshots: ## regenerate the pictures of `bulkhead ui` in docs/ from the demo's shop; FLAGS="-to DIR -width 1920 -height 1080" (root)
 	@scripts/need.sh test-system

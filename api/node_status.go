@@ -7,6 +7,7 @@ type NodeStatus struct {
 	Node                string        `json:"node"`
 	Version             string        `json:"version"`
 	Kernel              string        `json:"kernel"`
+	KernelNotes         []string      `json:"kernelNotes,omitempty"`
 	Started             time.Time     `json:"started"`
 	Workloads           int           `json:"workloads"`
 	Policies            int           `json:"policies"`
@@ -30,6 +31,7 @@ func (s Status) OfNode() NodeStatus {
 		Node:                s.Node,
 		Version:             s.Version,
 		Kernel:              s.Kernel,
+		KernelNotes:         s.KernelNotes,
 		Started:             s.Started,
 		Workloads:           s.Workloads,
 		Policies:            s.Policies,

@@ -37,6 +37,8 @@ type Status struct {
 
 	WarningDetails []Warning `json:"warningDetails,omitempty"` // describes Warnings; absent before v0.5.0
 
+	KernelNotes []string `json:"kernelNotes,omitempty"` // missing features of the kernel that only some workloads need
+
 	CNIPluginMissing bool     `json:"cniPluginMissing,omitempty"` // none of CNIBinDirs has bulkhead-cni
 	CNIPlugins       []string `json:"cniPlugins,omitempty"`       // the chain that the runtime had loaded at the last check, if it reports that
 

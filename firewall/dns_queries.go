@@ -4,9 +4,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
-	"math"
 	"strings"
-	"sync"
 
 	"golang.org/x/sys/unix"
 
@@ -59,23 +57,16 @@ func (noFilter) Unwrap() error   { return errors.ErrUnsupported }
 
 // emptyQueryFilter returns a filter without its names, or the feature that the kernel lacks for it.
 func emptyQueryFilter(embedded bool) (QueryFilter, error) {
-	support, err := queryFeatures()
-	switch {
+	switch f, err := kernelFeatures(); {
 	case err != nil:
-		return QueryFilter{}, fmt.Errorf("probe the kernel: %w", err)
-	case !support.filters:
+		return QueryFilter{}, err
+	case f.noRewrite:
 		return QueryFilter{}, noFilter("this kernel does not let nftables rewrite packets")
-	case !embedded:
-		return QueryFilter{NoForward: !support.forwards, WideOffsets: support.wideOffsets}, nil
-	}
-
-	switch untracks, err := canUntrack(); {
-	case err != nil:
-		return QueryFilter{}, fmt.Errorf("probe the kernel: %w", err)
-	case !untracks:
+	case embedded && f.noUntrack:
 		return QueryFilter{}, noFilter("this kernel lacks module nft_ct (CONFIG_NFT_CT), needed for Docker's resolver")
+	default:
+		return QueryFilter{Embedded: embedded, NoForward: f.noForward, WideOffsets: f.wideOffsets}, nil
 	}
-	return QueryFilter{Embedded: true, NoForward: !support.forwards, WideOffsets: support.wideOffsets}, nil
 }
 
 // mayRewrite reports whether nftables may rewrite packets in a network namespace. Linux 7.1 and recent stable kernels
@@ -97,69 +88,14 @@ func mayRewrite(path string) (bool, error) {
 
 	// The last change fails, so the kernel checks the rule and then aborts the transaction. The container cannot guess
 	// the names.
-	c := &Chain{Name: "rule"}
-	c.Add("", ruleset.Rewrite())
-	t := &Table{Family: FamilyINet, Name: rand.Text(), Chains: []*Chain{c}}
+	t := tableWith(ruleset.Rewrite())
+	t.Name = rand.Text()
 	abort := Change{Op: DeleteTable, Table: &Table{Family: FamilyINet, Name: rand.Text()}}
 	err = sock.CommitChanges(0, append(Diff(nil, &Ruleset{Tables: []*Table{t}}), abort)...)
 	if errors.Is(err, unix.EPERM) || errors.Is(err, unix.ENOENT) {
 		return errors.Is(err, unix.ENOENT), nil
 	}
 	return false, err
-}
-
-// querySupport has the kernel features that only query filters need.
-type querySupport struct{ filters, forwards, wideOffsets bool }
-
-var queryFeatures = probeOnce(func(p *prober) (s querySupport) {
-	loads := func(t *Table) bool {
-		err := p.load(t, 0)
-		return !errors.Is(err, unix.EPERM) && p.works(err) // the daemon itself may be in a user namespace
-	}
-	s.filters = loads(ruleset.SampleQueryTable())
-	forward := &Chain{Name: "hook", Hook: &Hook{Device: "lo", Number: nft.HookIngress}}
-	forward.Add("", ruleset.ForwardBack()...)
-	s.forwards = loads(&Table{Family: FamilyNetdev, Chains: []*Chain{forward}})
-
-	// Some kernels accept any offset, and keep its lowest byte.
-	refuses := func(offset int) bool {
-		c := &Chain{Name: "rule"}
-		c.Add("", ruleset.HasByteAt(offset))
-		err := p.load(&Table{Family: FamilyINet, Chains: []*Chain{c}}, 0)
-		return errors.Is(err, unix.ERANGE) || errors.Is(err, unix.EINVAL) || !p.works(err)
-	}
-	s.wideOffsets = !refuses(math.MaxUint8+1) && refuses(math.MaxUint16+1)
-	return s
-})
-
-// canUntrack is a probe of its own, because it loads the module for connection tracking.
-var canUntrack = probeOnce(func(p *prober) bool { return p.hasRule(ruleset.NoTrack()) })
-
-// probeOnce returns a function that runs a probe in a scratch namespace on demand, and keeps the first conclusive result.
-func probeOnce[T any](probe func(*prober) T) func() (T, error) {
-	var mu sync.Mutex
-	var known *T
-	return func() (result T, err error) {
-		mu.Lock()
-		defer mu.Unlock()
-		if known != nil {
-			return *known, nil
-		}
-
-		p := &prober{}
-		if p.ns, err = netns.Scratch(); err != nil {
-			return result, err
-		}
-		defer p.ns.Close()
-		if p.sock, err = nft.OpenSocket(p.ns, scratchName); err != nil {
-			return result, err
-		}
-		defer p.sock.Close()
-		if result = probe(p); p.err == nil {
-			known = &result
-		}
-		return result, p.err
-	}
 }
 
 // formerQueryTables returns the query filters that a previous daemon may have left beside the expected tables.

@@ -93,9 +93,6 @@ func BenchmarkQueryFilterLoad(b *testing.B) {
 				l.restrict(b, policy.Enforce)
 				labs = append(labs, l)
 			}
-			if _, err := queryFeatures(); err != nil {
-				b.Fatal(err)
-			}
 
 			before := unreclaimableKiB(b)
 			var first, others time.Duration

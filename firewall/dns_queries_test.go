@@ -37,7 +37,7 @@ var testPatterns = []string{
 // longestQueries returns the sizes of the longest queries that the filter reads in one IPv6 packet. The one for TCP
 // leaves room for timestamps.
 func longestQueries(t *testing.T) (overUDP, overTCP int) {
-	support, err := queryFeatures()
+	support, err := kernelFeatures()
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -20,6 +20,10 @@ func NoCut() bool { return probedFeatures().noCut }
 // returns false if the kernel has not been probed yet.
 func NoReject() bool { return probedFeatures().noReject }
 
+// KernelNotes names the missing features that only some workloads need, each with its consequence. [CheckKernel] returns
+// the others. It returns nil if the kernel has not been probed yet.
+func KernelNotes() []string { return slices.Clone(probedFeatures().notes) }
+
 // probedFeatures returns the cached result of the probe, or the zero value if there is none.
 func probedFeatures() features {
 	kernel.Lock()
@@ -38,16 +42,46 @@ var ErrUnsupported = errors.New("this kernel cannot run Bulkhead")
 type features struct {
 	tableFlags  uint32 // the flags that tables support; see flags
 	warnings    []string
-	compat      bool // there is no queue expression; the NFQUEUE target replaces it
-	noQueue     bool // neither the queue expression nor the NFQUEUE target is usable
-	noReject    bool // denied packets can only be dropped
-	destroys    bool // an element can be deleted without an error if it is missing
-	resizes     bool // the size limit of a set can be changed
-	noDiag      bool // sockets can be listed through /proc only
-	noCut       bool // connections cannot be closed
-	noNetdev    bool // the netdev family or one of its two hooks is missing
-	ingressOnly bool // the netdev family has only its ingress hook
-	noBridge    bool // the bridge family is missing
+	notes       []string // like warnings, for the features that only some workloads need
+	compat      bool     // there is no queue expression; the NFQUEUE target replaces it
+	noQueue     bool     // neither the queue expression nor the NFQUEUE target is usable
+	noReject    bool     // denied packets can only be dropped
+	destroys    bool     // an element can be deleted without an error if it is missing
+	resizes     bool     // the size limit of a set can be changed
+	noDiag      bool     // sockets can be listed through /proc only
+	noCut       bool     // connections cannot be closed
+	noNetdev    bool     // the netdev family or one of its two hooks is missing
+	ingressOnly bool     // the netdev family has only its ingress hook
+	noBridge    bool     // the bridge family is missing
+	noRewrite   bool     // DNS queries cannot be filtered
+	noForward   bool     // the node cannot respond to a denied query
+	noUntrack   bool     // packets cannot be exempted from connection tracking
+	wideOffsets bool     // rules can read beyond the first 256 bytes of a header
+}
+
+// chooseFallbacks sets the fields from the names of the features of kernelTable that the kernel has.
+func (f *features) chooseFallbacks(has map[string]bool) {
+	if has["owner"] {
+		f.tableFlags = nft.TableOwner
+	}
+	if has["persist"] {
+		f.tableFlags |= nft.TablePersist
+	}
+	f.noNetdev = !has["egress"]
+	f.ingressOnly = has["netdev"] && !has["egress"]
+	f.noBridge = !has["bridge"]
+
+	f.noQueue = !has["queue"]
+	f.noReject = !has["reject"]
+	f.destroys = has["destroyelem"]
+	f.resizes = has["resize"]
+	f.noDiag = !has["diag"]
+	f.noCut = !has["destroy"]
+
+	f.noRewrite = !has["rewrite"]
+	f.noForward = !has["fwd"]
+	f.noUntrack = !has["ct"]
+	f.wideOffsets = has["offsets"]
 }
 
 // kernel caches the result of the first successful probe.

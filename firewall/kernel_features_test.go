@@ -57,25 +57,34 @@ func TestCheckKernelRefuses(t *testing.T) {
 	})
 }
 
+// Each optional feature can be missing. It is then reported in the way that kernelTable says, and nothing else is.
 func TestCheckKernelWarns(t *testing.T) {
-	for without, want := range map[string]string{
-		"persist,bridge": "",
-		"owner":          "can change its own rules",
-		"egress":         "CONFIG_NETFILTER_EGRESS",
-		"netdev":         "CONFIG_NF_TABLES_NETDEV",
-		"netdev,bridge":  "CONFIG_NF_TABLES_BRIDGE",
-		"queue":          "nft_queue",
-		"reject":         "nft_reject_inet",
-		"diag":           "inet_diag",
-		"destroy":        "CONFIG_INET_DIAG_DESTROY",
-	} {
-		t.Run(without, func(t *testing.T) {
-			kernelWithout(t, without)
-			got, err := CheckKernel()
-			if err != nil || len(got) != min(1, len(want)) || !strings.Contains(strings.Join(got, ""), want) {
-				t.Errorf("got %q, %v; want a warning about %q only", got, err, want)
+	kernelWithout(t, "")
+	if warnings, err := CheckKernel(); err != nil || len(warnings) > 0 {
+		t.Fatalf("got %q, %v; want no warning for this kernel", warnings, err)
+	}
+	ownNotes := KernelNotes()
+
+	for _, f := range kernelTable {
+		if f.absence == refused {
+			continue
+		}
+		t.Run(f.name, func(t *testing.T) {
+			kernelWithout(t, f.name)
+			warnings, err := CheckKernel()
+			if err != nil {
+				t.Fatal(err)
 			}
-			if NoReject() != (without == "reject") || NoAnswerQueue() != (without == "queue") {
+			names := func(text string) bool { return strings.Contains(text, f.option) && strings.Contains(text, f.effect) }
+			if want := f.absence == warned; slices.ContainsFunc(warnings, names) != want || len(warnings) > 1 || len(warnings) == 1 && !want {
+				t.Errorf("warnings: %q", warnings)
+			}
+			notes := KernelNotes()
+			unexpected := func(text string) bool { return !names(text) && !slices.Contains(ownNotes, text) }
+			if slices.ContainsFunc(notes, names) != (f.absence == noted) || slices.ContainsFunc(notes, unexpected) {
+				t.Errorf("notes: %q", notes)
+			}
+			if NoReject() != (f.name == "reject") || NoAnswerQueue() != (f.name == "queue") {
 				t.Errorf("NoReject is %v and NoAnswerQueue is %v", NoReject(), NoAnswerQueue())
 			}
 		})

@@ -5,21 +5,18 @@ import (
 	"fmt"
 	"os"
 	"slices"
-	"time"
+	"strings"
 
 	"golang.org/x/sys/unix"
 
-	"github.com/bulkhead-firewall/bulkhead/internal/firewall/ruleset"
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/netns"
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
-	"github.com/bulkhead-firewall/bulkhead/internal/kernel/sockdiag"
-	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
 const scratchName = "scratch namespace"
 
-// prober tries kernel features in a scratch network namespace, where it cannot affect traffic and no container can
-// affect the result. Its tables are deleted with the namespace.
+// prober tries the features of kernelTable in a scratch network namespace, where it cannot affect traffic and no container
+// can affect the result. Its tables are deleted with the namespace.
 type prober struct {
 	features
 	ns     *os.File
@@ -29,7 +26,7 @@ type prober struct {
 }
 
 func probeKernel() (features, error) {
-	if err := nft.CheckSimulation(); err != nil {
+	if err := nft.CheckSimulation(simulatedNames()); err != nil {
 		return features{}, err
 	}
 	ns, err := netns.Scratch()
@@ -52,19 +49,55 @@ func probeKernel() (features, error) {
 	return p.features, err
 }
 
+// simulatedNames returns the features that a test can turn off.
+func simulatedNames() []string {
+	names := slices.Clone(avoidedFeatures)
+	for _, f := range kernelTable {
+		names = append(names, f.name)
+		for _, name := range f.covers {
+			if isExpression := name == strings.ToLower(name); isExpression {
+				names = append(names, name)
+			}
+		}
+	}
+	return names
+}
+
 func (p *prober) run() error {
-	if missing := p.missingRequirements(); p.err == nil && len(missing) > 0 {
-		return unsupported(missing...)
+	has := map[string]bool{}
+	var required []string
+	for _, f := range kernelTable {
+		if f.partOf != "" && !has[f.partOf] {
+			continue
+		}
+		if has[f.name] = !nft.SimulatedWithout(f.name) && f.probe(p); has[f.name] {
+			continue
+		}
+		//exhaustive:enforce
+		switch text := fmt.Sprintf("this kernel lacks %s: %s", f, f.effect); f.absence {
+		case refused:
+			required = append(required, fmt.Sprintf("%s, needed %s", f, f.effect))
+		case warned:
+			p.warnings = append(p.warnings, text)
+		case noted:
+			p.notes = append(p.notes, text)
+		case unlisted:
+		}
 	}
-	p.probeTableFlags()
-	p.probeHooks()
-	p.probeSets()
-	p.probeVerdicts()
-	p.probeSockets()
-	if p.err != nil {
+
+	switch {
+	case p.err != nil:
 		return p.err
+	case len(required) > 0:
+		return unsupported(required...)
 	}
+	p.chooseFallbacks(has)
 	return p.loadRulesets()
+}
+
+func unsupported(missing ...string) error {
+	list := strings.Join(missing, ", and ")
+	return fmt.Errorf("%w: it lacks %s; install the missing modules or boot another kernel", ErrUnsupported, list)
 }
 
 // featureErrors are the errors by which the kernel reports an unknown family, hook, flag, expression or request.
@@ -83,17 +116,34 @@ func (p *prober) works(err error) bool {
 }
 
 // load creates a table under a new name, and applies further changes in the same transaction.
-func (p *prober) load(t *Table, flags uint32, more ...Change) (err error) {
+func (p *prober) load(t *Table, flags uint32, more ...Change) error {
+	return p.loadAs(&p.features, t, flags, more...)
+}
+
+// loadAs is like load, and encodes the transaction for a kernel with the given features.
+func (p *prober) loadAs(kernel *features, t *Table, flags uint32, more ...Change) (err error) {
 	p.tables++
 	t.Name = fmt.Sprintf("probe%d", p.tables)
 	for range nft.ApplyTries {
 		changes := append(Diff(nil, &Ruleset{Tables: []*Table{t}}), more...)
-		err = p.sock.Commit(p.batch().Encode(flags, changes...))
+		err = p.sock.Commit(kernel.batch().Encode(flags, changes...))
 		if !nft.Retry(err) {
 			break
 		}
 	}
 	return err
+}
+
+// tableWith returns a table with one rule that no packet reaches.
+func tableWith(cl nft.Clause, counters ...string) *Table {
+	c := &Chain{Name: "rule"}
+	c.Add("", cl)
+	return &Table{Family: FamilyINet, Counters: counters, Chains: []*Chain{c}}
+}
+
+// loadsRule returns the probe for a rule.
+func loadsRule(cl nft.Clause, counters ...string) func(*prober) bool {
+	return func(p *prober) bool { return p.works(p.load(tableWith(cl, counters...), 0)) }
 }
 
 func (p *prober) hasChain(f Family, c *Chain) bool {
@@ -102,106 +152,4 @@ func (p *prober) hasChain(f Family, c *Chain) bool {
 
 func (p *prober) hasHook(f Family, h Hook) bool {
 	return p.hasChain(f, &Chain{Name: "hook", Hook: &h})
-}
-
-func (p *prober) hasRule(cl nft.Clause, counters ...string) bool {
-	c := &Chain{Name: "rule"}
-	c.Add("", cl)
-	return p.works(p.load(&Table{Family: FamilyINet, Counters: counters, Chains: []*Chain{c}}, 0))
-}
-
-func (p *prober) warn(feature, consequence string) {
-	p.warnings = append(p.warnings, "this kernel lacks "+feature+": "+consequence)
-}
-
-func (p *prober) probeTableFlags() {
-	for _, flags := range []uint32{nft.TableOwner | nft.TablePersist, nft.TableOwner} {
-		if p.works(p.load(&Table{Family: FamilyINet}, flags)) {
-			p.tableFlags = flags
-			return
-		}
-	}
-	p.warn("table ownership (Linux 5.12)", "a container with CAP_NET_ADMIN can change its own rules")
-}
-
-func (p *prober) probeHooks() {
-	p.noBridge = !p.hasHook(FamilyBridge, Hook{Number: nft.HookPrerouting})
-	var feature string
-	switch {
-	case !p.hasHook(FamilyNetdev, Hook{Number: nft.HookIngress, Device: "lo"}):
-		feature = "the netdev family (CONFIG_NF_TABLES_NETDEV, CONFIG_NETFILTER_INGRESS)"
-	case !p.hasHook(FamilyNetdev, Hook{Number: nft.HookEgress, Device: "lo"}):
-		feature = "the egress hook (CONFIG_NETFILTER_EGRESS)"
-		p.ingressOnly = true
-	default:
-		return // do not warn if only the bridge family is missing: the few workloads that need it get their own warning
-	}
-	p.noNetdev = true
-	if p.noBridge {
-		p.warn(feature+" and the bridge family (CONFIG_NF_TABLES_BRIDGE)",
-			"guards use the slower inet hooks, and only routed veth interfaces have one")
-	} else {
-		p.warn(feature, "guards use the slower inet and bridge hooks, and only veth interfaces have one")
-	}
-}
-
-// probeSets tests the optional set features. It enables each one before the test, so that the batch is encoded with it.
-func (p *prober) probeSets() {
-	set := &Set{Name: "set", Key: Key{IPv4Addr}, Dynamic: true, Timeout: time.Second, Size: 2}
-	t := &Table{Family: FamilyINet, Sets: []*Set{set}}
-	deleteMissing := Change{Op: DeleteElements, Table: t, Name: set.Name, Set: set, Elements: []Element{{Key: "none"}}}
-	p.destroys = true
-	p.destroys = p.works(p.load(t, 0, deleteMissing))
-
-	// Older kernels either reject the new size or ignore it.
-	p.resizes = true
-	p.resizes = p.load(t, 0) == nil && p.hasSetSize(t, set.Size)
-}
-
-// hasSetSize reports whether the kernel has the given size limit for the only set of a table.
-func (p *prober) hasSetSize(t *Table, size uint32) bool {
-	st, err := p.sock.ReadTable(t)
-	if !p.works(err) || st == nil {
-		return false
-	}
-	return len(st.Table.Sets) == 1 && st.Table.Sets[0].Size == size
-}
-
-func (p *prober) probeVerdicts() {
-	queue := ruleset.Queue(Spec{})
-	canQueue := p.hasRule(queue)
-	if !canQueue {
-		p.compat = true // the same rule is now encoded with the NFQUEUE target
-		canQueue = p.hasRule(queue)
-	}
-	p.noQueue = !canQueue || !p.hasSubsystem(unix.NFNL_SUBSYS_QUEUE, queueConfigMessage)
-	if p.noQueue {
-		p.warn("module nft_queue or nfnetlink_queue (CONFIG_NFT_QUEUE, CONFIG_NETFILTER_NETLINK_QUEUE)",
-			"DNS responses cannot be delayed, so the first packet to an address that is allowed by name may be dropped, "+
-				"and sending a denied datagram fails with EPERM")
-	}
-	p.noReject = !p.hasChain(FamilyINet, ruleset.RejectChain(Spec{}, policy.Egress))
-	if p.noReject {
-		p.warn("module nft_reject_inet (CONFIG_NFT_REJECT)", "denied connections time out even where policy says reject")
-	}
-}
-
-func (p *prober) probeSockets() {
-	const stayOpen = "revoked connections are blocked, but not closed"
-	d, err := sockdiag.Open(p.ns, scratchName)
-	if err == nil {
-		defer d.Close()
-		_, err = d.TCP()
-	}
-	if !p.works(err) || nft.SimulatedWithout("diag") {
-		p.noDiag = true
-		p.noCut = true
-		p.warn("module inet_diag or tcp_diag (CONFIG_INET_DIAG)", "alerts name no process, and "+stayOpen)
-		return
-	}
-	_, err = d.Destroy([]sockdiag.Socket{{Family: unix.AF_INET}})
-	p.noCut = errors.Is(err, unix.EOPNOTSUPP) || nft.SimulatedWithout("destroy")
-	if p.noCut {
-		p.warn("CONFIG_INET_DIAG_DESTROY", stayOpen)
-	}
 }

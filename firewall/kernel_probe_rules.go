@@ -1,78 +1,119 @@
 package firewall
 
 import (
+	"errors"
 	"fmt"
+	"math"
 	"net"
 	"net/netip"
-	"strings"
+	"time"
 
+	"github.com/google/nftables/expr"
 	"golang.org/x/sys/unix"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/firewall/ruleset"
-	"github.com/bulkhead-firewall/bulkhead/internal/kernel/netlink"
-	"github.com/bulkhead-firewall/bulkhead/internal/kernel/netns"
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-func unsupported(missing ...string) error {
-	list := strings.Join(missing, ", and ")
-	return fmt.Errorf("%w: it lacks %s; install the missing modules or boot another kernel", ErrUnsupported, list)
+// These are the probes of kernelTable for nftables.
+
+func (p *prober) hasInet() bool { return p.hasHook(FamilyINet, Hook{Number: nft.HookInput}) }
+
+func (p *prober) hasBridge() bool { return p.hasHook(FamilyBridge, Hook{Number: nft.HookPrerouting}) }
+
+func (p *prober) hasNetdev() bool {
+	return p.hasHook(FamilyNetdev, Hook{Number: nft.HookIngress, Device: "lo"})
 }
 
-// missingRequirements lists the missing features that have no fallback, each with its purpose.
-func (p *prober) missingRequirements() (missing []string) {
-	lacks := func(feature string) { missing = append(missing, feature) }
-	if _, err := netns.CookieFile(p.ns); !p.works(err) || nft.SimulatedWithout("cookie") {
-		lacks("network namespace cookies (SO_NETNS_COOKIE, Linux 5.14), needed to identify containers")
-	}
-	if !p.hasHook(FamilyINet, Hook{Number: nft.HookInput}) {
-		lacks("module nf_tables (CONFIG_NF_TABLES, CONFIG_NF_TABLES_INET), needed for all rules")
-		return missing
-	}
-	if !p.hasSubsystem(unix.NFNL_SUBSYS_ULOG, logConfigMessage) {
-		lacks("module nfnetlink_log (CONFIG_NETFILTER_NETLINK_LOG), needed to record connections")
-	} else if !p.hasRule(ruleset.LogTo(PrefixRaw)) {
-		lacks("module nft_log (CONFIG_NFT_LOG), needed to record connections")
-	}
-	if !p.hasRule(ruleset.AtMost(1)) {
-		lacks("module nft_limit (CONFIG_NFT_LIMIT), needed to limit the rate of logging")
-	}
-	withCounter := &Table{Family: FamilyINet, Counters: []string{CounterRaw}}
-	if !p.works(p.load(withCounter, 0)) {
-		lacks("module nft_counter (CONFIG_NFT_COUNTER), needed to count packets")
-	} else if !p.hasRule(ruleset.Count(CounterRaw), CounterRaw) {
-		lacks("module nft_objref (CONFIG_NFT_OBJREF), needed to count dropped packets")
-	}
-	return missing
+func (p *prober) hasEgressHook() bool {
+	return p.hasHook(FamilyNetdev, Hook{Number: nft.HookEgress, Device: "lo"})
 }
 
-// NFULNL_MSG_CONFIG and NFQNL_MSG_CONFIG in uapi/linux/netfilter.
-const (
-	logConfigMessage   = 1
-	queueConfigMessage = 2
-)
+func (p *prober) hasTableOwner() bool {
+	return p.works(p.load(&Table{Family: FamilyINet}, nft.TableOwner))
+}
 
-// hasSubsystem reports whether the kernel has the packet log or the packet queue. It tries to bind log group 0 or queue 0;
-// both subsystems use the same command for that.
-func (p *prober) hasSubsystem(subsystem, message uint16) bool {
-	const command, bind = 1, 1
-	body := netlink.AppendAttribute(make([]byte, nft.GenSize), command, []byte{bind, 0, 0, 0})
-	p.sock.Seq++
-	p.sock.Drain()
-	request := netlink.AppendMessage(nil, subsystem<<8|message, unix.NLM_F_REQUEST, p.sock.Seq, body)
-	if !p.works(p.sock.Send(request)) {
+func (p *prober) hasPersistentTables() bool {
+	return p.works(p.load(&Table{Family: FamilyINet}, nft.TableOwner|nft.TablePersist))
+}
+
+func (p *prober) hasCounters() bool {
+	return p.works(p.load(&Table{Family: FamilyINet, Counters: []string{CounterRaw}}, 0))
+}
+
+func (p *prober) hasReject() bool {
+	return p.hasChain(FamilyINet, ruleset.RejectChain(Spec{}, policy.Egress))
+}
+
+// hasQueue also chooses the encoding of rules that queue.
+func (p *prober) hasQueue() bool {
+	canQueue := loadsRule(ruleset.Queue(Spec{}))
+	if !canQueue(p) {
+		p.compat = true // the same rule is now encoded with the NFQUEUE target
+		if !canQueue(p) {
+			return false
+		}
+	}
+	return p.hasSubsystem(unix.NFNL_SUBSYS_QUEUE, queueConfigMessage)
+}
+
+// hasConntrackRules loads the modules for connection tracking. That turns it on only in the scratch namespace.
+func (p *prober) hasConntrackRules() bool {
+	rule := ruleset.NoTrack()
+	rule.Exprs = append(rule.Exprs, &expr.Ct{Key: expr.CtKeySTATE, Register: 1})
+	return !featureMissing(p.load(tableWith(rule), 0))
+}
+
+func (p *prober) matchesSockets() bool {
+	group := nft.Clause{Exprs: []expr.Any{&expr.Socket{Key: expr.SocketKeyCgroupv2, Level: 1, Register: 1}}}
+	return !featureMissing(p.load(tableWith(group), 0))
+}
+
+func (p *prober) rewritesPackets() bool { return p.mayLoad(ruleset.SampleQueryTable()) }
+
+func (p *prober) forwardsFrames() bool {
+	forward := &Chain{Name: "hook", Hook: &Hook{Device: "lo", Number: nft.HookIngress}}
+	forward.Add("", ruleset.ForwardBack()...)
+	return p.mayLoad(&Table{Family: FamilyNetdev, Chains: []*Chain{forward}})
+}
+
+// mayLoad tries a table that rewrites packets, which a kernel may forbid if the daemon itself is in a user namespace.
+func (p *prober) mayLoad(t *Table) bool {
+	err := p.load(t, 0)
+	return !errors.Is(err, unix.EPERM) && p.works(err)
+}
+
+func (p *prober) hasWideOffsets() bool {
+	refuses := func(offset int) bool {
+		err := p.load(tableWith(ruleset.HasByteAt(offset)), 0)
+		return errors.Is(err, unix.ERANGE) || errors.Is(err, unix.EINVAL) || !p.works(err)
+	}
+	// Some kernels accept any offset, and keep its lowest byte.
+	return !refuses(math.MaxUint8+1) && refuses(math.MaxUint16+1)
+}
+
+// tableWithSet returns a table with a set that packets fill.
+func tableWithSet() (*Table, *Set) {
+	set := &Set{Name: "set", Key: Key{IPv4Addr}, Dynamic: true, Timeout: time.Second, Size: 2}
+	return &Table{Family: FamilyINet, Sets: []*Set{set}}, set
+}
+
+func (p *prober) destroysElements() bool {
+	t, set := tableWithSet()
+	deleteMissing := Change{Op: DeleteElements, Table: t, Name: set.Name, Set: set, Elements: []Element{{Key: "none"}}}
+	return p.works(p.loadAs(&features{destroys: true}, t, 0, deleteMissing))
+}
+
+// resizesSets reads the size back, because older kernels either reject a new one or ignore it.
+func (p *prober) resizesSets() bool {
+	t, set := tableWithSet()
+	if p.loadAs(&features{resizes: true}, t, 0) != nil {
 		return false
 	}
-	var refusal error
-	err := p.sock.Receive(func(m netlink.Message) bool {
-		if m.Kind == unix.NLMSG_ERROR {
-			refusal, _ = m.Errno()
-		}
-		return true
-	})
-	return p.works(err) && p.works(refusal)
+	st, err := p.sock.ReadTable(t)
+	return p.works(err) && st != nil && len(st.Table.Sets) == 1 && st.Table.Sets[0].Size == set.Size
 }
 
 // loadRulesets loads the rules of an enforcing workload with the guards that ordinary workloads get on this kernel.

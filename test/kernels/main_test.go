@@ -13,8 +13,6 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/testkit/wait"
 )
 
-const withoutVariable = "BULKHEAD_KERNEL_WITHOUT"
-
 func TestMain(m *testing.M) {
 	remove, err := lab.Programs()
 	if err != nil {

@@ -7,6 +7,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/testkit/kernelprofile"
 )
 
 func TestPlatforms(t *testing.T) {
@@ -15,15 +17,17 @@ func TestPlatforms(t *testing.T) {
 		guards               string // family of the guards on the node; empty: there are none
 		doctor               string // pattern
 	}{
-		{"Ubuntu 22.04", "persist,egress", "", "bridge", `warn +kernel .*CONFIG_NETFILTER_EGRESS`},
-		{"Ubuntu 22.04 with Kata", "persist,egress", "kata", "bridge", `ok +workloads`},
-		{"COS", "persist,netdev,bridge", "ptp", "inet", `warn +kernel .*CONFIG_NF_TABLES_NETDEV`},
-		{"COS with a bridge", "persist,netdev,bridge", "", "", `warn +workloads +3 workloads, such as shop/db, .*CONFIG_NF_TABLES_BRIDGE`},
-		{"Azure Linux with bandwidth", "persist,bridge", "bandwidth", "", `warn +workloads +3 workloads, such as shop/db, .*CONFIG_NF_TABLES_BRIDGE`},
+		{"Ubuntu 22.04", kernelprofile.Without("ubuntu-22.04"), "", "bridge", `warn +kernel .*CONFIG_NETFILTER_EGRESS`},
+		{"Ubuntu 22.04 with Kata", kernelprofile.Without("ubuntu-22.04"), "kata", "bridge", `ok +workloads`},
+		{"COS", kernelprofile.Without("cos"), "ptp", "inet", `warn +kernel .*CONFIG_NF_TABLES_NETDEV`},
+		{"COS with a bridge", kernelprofile.Without("cos"), "", "", `warn +workloads +3 workloads, such as shop/db, .*CONFIG_NF_TABLES_BRIDGE`},
+		{"Azure Linux with bandwidth", kernelprofile.Without("azure-linux"), "bandwidth", "", `warn +workloads +3 workloads, such as shop/db, .*CONFIG_NF_TABLES_BRIDGE`},
+		{"Azure Linux", kernelprofile.Without("azure-linux"), "", "netdev", `ok +kernel .*CONFIG_NFT_SOCKET`},
+		{"Flatcar", kernelprofile.Without("flatcar"), "", "netdev", `warn +kernel .*CONFIG_INET_DIAG_DESTROY`},
 		{"no optional modules", "diag,queue,reject", "", "netdev", `warn +kernel .*inet_diag`},
 	} {
 		t.Run(row.name, func(t *testing.T) {
-			t.Setenv(withoutVariable, row.without)
+			t.Setenv(kernelprofile.Variable, row.without)
 			s := newShop(t, row.chain)
 			s.checkVerdicts(t, "running")
 			if out, err := s.cli("doctor"); err != nil || !regexp.MustCompile(row.doctor).MatchString(out) {
@@ -43,7 +47,7 @@ func TestPlatforms(t *testing.T) {
 func TestUnsupportedKernel(t *testing.T) {
 	s := newShop(t, "")
 	s.do(t, "stop daemon")
-	t.Setenv(withoutVariable, "log")
+	t.Setenv(kernelprofile.Variable, "log")
 	if err := s.StartDaemon(t.Context(), s.node.Name); err == nil || !strings.Contains(err.Error(), "nft_log") {
 		t.Errorf("bulkheadd: %v", err)
 	}
@@ -74,7 +78,7 @@ func TestUnsupportedKernel(t *testing.T) {
 		t.Errorf("hook install: %v: %s", err, out)
 	}
 
-	t.Setenv(withoutVariable, "")
+	t.Setenv(kernelprofile.Variable, "")
 	s.do(t, "start daemon", "stop daemon")
 	if out, _ := s.cli("status"); strings.Contains(out, "nft_log") {
 		t.Errorf("status still blames the kernel: %s", out)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/holder"
+	"github.com/bulkhead-firewall/bulkhead/internal/testkit/kernelprofile"
 	"github.com/bulkhead-firewall/bulkhead/internal/testkit/wait"
 )
 
@@ -60,7 +61,7 @@ func TestRestarts(t *testing.T) {
 		{"before 6.9 with Kata", "persist", "kata"},
 	} {
 		t.Run(row.name, func(t *testing.T) {
-			t.Setenv(withoutVariable, row.without)
+			t.Setenv(kernelprofile.Variable, row.without)
 			testRestarts(t, newShop(t, row.chain))
 		})
 	}
@@ -87,7 +88,7 @@ func testRestarts(t *testing.T, s shop) {
 }
 
 func TestMissingRulesAlert(t *testing.T) {
-	t.Setenv(withoutVariable, "persist")
+	t.Setenv(kernelprofile.Variable, "persist")
 	started := time.Now().Truncate(time.Second)
 	s := newShop(t, "")
 	db, err := s.Pod("shop/db")

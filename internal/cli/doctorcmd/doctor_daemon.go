@@ -194,6 +194,9 @@ func (d *doctor) kernel(s api.NodeStatus) (others []api.Warning) {
 	if len(others) == len(s.Warnings) { // no warning is about the kernel
 		d.report(checkOK, "kernel", "", "%s has the features that Bulkhead needs", s.Kernel)
 	}
+	for _, note := range s.KernelNotes { // a workload that needs such a feature has a warning of its own
+		d.report(checkOK, "kernel", "", "%s", note)
+	}
 	return others
 }
 

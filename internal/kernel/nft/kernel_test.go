@@ -144,7 +144,7 @@ func TestSimulatedKernelRefusesFeature(t *testing.T) {
 		want    error
 	}{{"log,inet", unix.EOPNOTSUPP}, {"owner,egress,queue", nil}} {
 		t.Setenv(nft.SimulationVariable, tt.without)
-		if err := errors.Join(nft.CheckSimulation(), s.CommitChanges(0, changes...)); !errors.Is(err, tt.want) {
+		if err := s.CommitChanges(0, changes...); !errors.Is(err, tt.want) {
 			t.Errorf("without %s: got %v, want %v", tt.without, err, tt.want)
 		}
 	}

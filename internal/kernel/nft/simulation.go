@@ -11,16 +11,10 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/netlink"
 )
 
-// SimulationVariable is the environment variable that turns kernel features off for tests: a comma-separated list
-// of simulatedFeatures. Transactions that use such a feature fail, so the probes and fallbacks run unchanged.
+// SimulationVariable is the environment variable that turns kernel features off for tests: a comma-separated list of
+// names from the table of features in package firewall. Transactions that use such a family, table flag, hook or expression
+// fail, so the fallbacks run unchanged. For other features, only the result of the probe changes.
 const SimulationVariable = "BULKHEAD_KERNEL_WITHOUT"
-
-var simulatedFeatures = []string{
-	"owner", "persist", // table flags
-	"inet", "netdev", "bridge", "egress", // families and hooks
-	"log", "limit", "objref", "dynset", "queue", "reject", "ct", "fwd", "notrack", // expressions
-	"cookie", "diag", "destroy", // outside nftables: only the probe's result changes
-}
 
 // DisabledFeatures returns the features that [SimulationVariable] lists.
 func DisabledFeatures() []string {
@@ -33,11 +27,11 @@ func DisabledFeatures() []string {
 
 func SimulatedWithout(feature string) bool { return slices.Contains(DisabledFeatures(), feature) }
 
-// CheckSimulation returns an error if [SimulationVariable] lists an unknown feature.
-func CheckSimulation() error {
+// CheckSimulation returns an error if [SimulationVariable] lists a feature that is not known.
+func CheckSimulation(known []string) error {
 	for _, name := range DisabledFeatures() {
-		if !slices.Contains(simulatedFeatures, name) {
-			return fmt.Errorf("%s: unknown feature %q; use %s", SimulationVariable, name, strings.Join(simulatedFeatures, ", "))
+		if !slices.Contains(known, name) {
+			return fmt.Errorf("%s: unknown feature %q; use %s", SimulationVariable, name, strings.Join(known, ", "))
 		}
 	}
 	return nil
@@ -80,10 +74,10 @@ func featuresUsed(m netlink.Message) (used []string) {
 	case unix.NFT_MSG_NEWRULE:
 		for _, e := range netlink.Attributes(Find(attrs, unix.NFTA_RULE_EXPRESSIONS)) {
 			name := CString(Find(e, unix.NFTA_EXPR_NAME))
-			if name == "target" { // NFQUEUE is the only one
-				name = "queue"
-			}
 			used = append(used, name)
+			if name == "target" { // NFQUEUE is the only one
+				used = append(used, "queue")
+			}
 		}
 	}
 	return used

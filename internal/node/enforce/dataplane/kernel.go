@@ -24,14 +24,11 @@ func (dp *Manager) CheckKernel() error {
 	for _, text := range warnings {
 		dp.health.SetWarning("kernel: "+text, api.Warning{Text: text, Kind: api.WarningKernel})
 	}
-
-	// The first query filter runs a probe of its own. The first workloads must not wait for that, because the ADD of a
-	// peer waits for them. A workload that needs a filter reports the error.
-	if err == nil {
-		_, _ = firewall.NewQueryFilter(nil, false)
-	}
 	return errors.Join(err, os.RemoveAll(file))
 }
+
+// KernelNotes names the missing features of the kernel that only some workloads need.
+func (dp *Manager) KernelNotes() []string { return firewall.KernelNotes() }
 
 // writeHeartbeat records that a daemon is watching the rules. The record survives a crash.
 func (dp *Manager) writeHeartbeat() {

@@ -55,6 +55,7 @@ func (q *Service) localStatus(ctx context.Context, _ struct{}) (api.Status, erro
 		Kubernetes: q.Kubernetes.Status(),
 	}
 	s.Emergency = q.Desired.EmergencyRow()
+	s.KernelNotes = q.Dataplane.KernelNotes()
 	s.Degraded = q.degraded(view)
 	s.ClockUnsynchronized = q.Cluster != nil && clockUnsynchronized()
 	s.Trials = snap.Trials(q.Desired.ExpiryNow())
