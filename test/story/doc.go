@@ -1,7 +1,7 @@
 // Package story finds faults between features. From a seed it builds a platform, an application and existing policies,
 // mixes events, commands and the commands that Bulkhead printed, and checks its laws after each step.
 //
-// A story is text (story.go): a platform, a network, and one step on each line. The generator (generate.go) draws each
+// A story is text (story.go): a platform, a network, a kernel, and one step on each line. The generator (generate.go) draws each
 // step from the state that the earlier ones left, and the player (play.go) takes it. A story that breaks a law is
 // shrunk (shrink.go), and can be played again without the generator.
 //
@@ -9,6 +9,7 @@
 //
 //	platform.go  where the containers run, and how the user reaches Bulkhead
 //	network.go   how the containers are connected
+//	kernel.go    what the kernel lacks
 //	parts.go     what an application consists of
 //	policies.go  the policies that a user wrote
 //	rewrite.go   how the user reorganizes them

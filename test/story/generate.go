@@ -48,7 +48,7 @@ const lastChanges = 4
 // generate plays the story of a seed on a platform.
 func generate(seed uint64, platform string) result {
 	d := dice{rand.New(rand.NewPCG(seed, 0))}
-	s := story{platform: platform}
+	s := story{platform: platform, kernel: drawKernel(seed)}
 	for _, o := range networkOptions {
 		var drawn bool
 		if o.podsOnly { // with other dice, so that the remaining draws of a seed are the same on all platforms
@@ -64,6 +64,9 @@ func generate(seed uint64, platform string) result {
 	return perform(s, func(p *player, take func(steps ...string)) {
 		g := &generator{player: p, dice: d}
 		g.met("platform " + s.platform)
+		if s.kernel != "" {
+			g.met("kernel " + s.kernel)
+		}
 		for _, name := range s.network {
 			g.met("network " + name)
 		}

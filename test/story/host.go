@@ -54,7 +54,8 @@ func frugal() []string { return []string{"GOGC=400", "GOMAXPROCS=1", "PATH=" + o
 // A host is a machine with a daemon.
 type host struct {
 	*space
-	number int // from 1
+	number int    // from 1
+	kernel string // see story.kernel
 	dir    string
 	config object
 	daemon *exec.Cmd
@@ -65,8 +66,8 @@ type host struct {
 	datapath   *bpfpath.Node // nil unless BPF programs route the pods
 }
 
-func newHost(dir string, number int) *host {
-	h := &host{space: newSpace(false), number: number, dir: filepath.Join(dir, fmt.Sprint("n", number))}
+func newHost(dir string, number int, kernel string) *host {
+	h := &host{space: newSpace(false), number: number, kernel: kernel, dir: filepath.Join(dir, fmt.Sprint("n", number))}
 	must(os.MkdirAll(h.dir, 0o700))
 	h.config = object{
 		"node": h.name(), "socket": h.socket(), "stateDir": h.dir + "/state", "alertLog": "", "holder": "",
@@ -106,7 +107,7 @@ func (h *host) startHolder() {
 func (h *host) startDaemon() {
 	config := writeFile(h.dir+"/config.yaml", toJSON(h.config))
 	cmd := exec.Command(program("bulkheadd"), "--config", config)
-	cmd.Env = frugal()
+	cmd.Env = append(frugal(), simulating(h.kernel)...)
 	h.daemon = h.launch(cmd)
 	if !poll(patience, func() bool { return h.request("/v1/workloads", nil, nil) == nil }) {
 		must(fmt.Errorf("the daemon does not start: %s", h.log()))

@@ -122,7 +122,7 @@ func play(s story) result {
 // perform creates the world of a story, and lets a script take steps in it. It ends with an audit.
 func perform(s story, script func(p *player, take func(steps ...string))) (r result) {
 	p := &player{memory: newMemory(), counts: counts{}}
-	r.story = story{platform: s.platform, network: s.network}
+	r.story = story{platform: s.platform, kernel: s.kernel, network: s.network}
 	p.note("%s", strings.TrimSpace(r.story.String()))
 
 	defer func() {

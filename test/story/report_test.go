@@ -41,6 +41,9 @@ func partNames(on []string) (names []string) {
 	for _, name := range on {
 		names = append(names, "platform "+name)
 	}
+	for _, name := range kernelNames() {
+		names = append(names, "kernel "+name)
+	}
 	for _, o := range networkOptions {
 		names = append(names, "network "+o.name)
 	}

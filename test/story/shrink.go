@@ -33,5 +33,9 @@ func shrink(r result, deadline time.Time, play func(story) result) result {
 		s.network = filter(s.network, func(o string) bool { return o != option })
 		try(s)
 	}
+	if s := r.story; s.kernel != "" {
+		s.kernel = ""
+		try(s)
+	}
 	return r
 }

@@ -10,6 +10,7 @@ import (
 // A story is everything that is needed to play it again.
 type story struct {
 	platform string
+	kernel   string // the name of a profile; empty for the running kernel
 	network  []string
 	steps    []string // each is an action and its arguments, separated by spaces
 }
@@ -17,6 +18,9 @@ type story struct {
 // String returns the text that [parseStory] reads.
 func (s story) String() string {
 	head := []string{"platform " + s.platform, strings.TrimSpace("network " + strings.Join(s.network, " "))}
+	if s.kernel != "" {
+		head = append(head, "kernel "+s.kernel)
+	}
 	return strings.Join(slices.Concat(head, s.steps), "\n") + "\n"
 }
 
@@ -31,6 +35,9 @@ func parseStory(text string) (story, error) {
 		case words[0] == "platform":
 			s.platform = strings.Join(words[1:], " ")
 			err = checkPlatforms(s.platform)
+		case words[0] == "kernel":
+			s.kernel = strings.Join(words[1:], " ")
+			err = checkChoices("kernel", kernelNames(), s.kernel)
 		case words[0] == "network":
 			s.network = words[1:]
 			err = checkChoices("network option", namesOf(networkOptions, func(o networkOption) string { return o.name }), s.network...)

@@ -10,7 +10,7 @@ import (
 )
 
 func TestTextRoundTrip(t *testing.T) {
-	want := story{"compose", []string{"ipv6", "unguarded"}, []string{"deploy shop/web tier=front", "bulkhead undo"}}
+	want := story{"compose", "cos", []string{"ipv6", "unguarded"}, []string{"deploy shop/web tier=front", "bulkhead undo"}}
 	got, err := parseStory("# a comment\n" + want.String())
 	if err != nil || !reflect.DeepEqual(got, want) {
 		t.Errorf("got %v, %v, want %v", got, err, want)
@@ -23,6 +23,7 @@ func TestMistakesInStories(t *testing.T) {
 		"deploy blog/web":                           "no platform",
 		"platform mainframe":                        `line 1: unknown platform "mainframe"; use one of: cni, compose`,
 		"platform cni\nnetwork token-ring":          `line 2: unknown network option "token-ring"; use one of: dual-stack`,
+		"platform cni\nkernel hurd":                 `line 2: unknown kernel "hurd"; use one of: debian-12`,
 		"platform kubernetes\ndeploy blog/web":      `unknown namespace "blog"; use one of: shop, ops, tmp`,
 		"platform team\nfinish blog keep":           `unknown namespace "blog"`,
 		start + "allow blog/web blog/db 8080":       "\n  bulkhead ARGUMENTS…\n",
@@ -46,7 +47,7 @@ func TestMistakesInStories(t *testing.T) {
 }
 
 func TestShrinkKeepsOnlyTheCause(t *testing.T) {
-	want := story{"cni", []string{"unguarded"}, []string{"bulkhead c", "bulkhead h", "bulkhead k"}}
+	want := story{"cni", "", []string{"unguarded"}, []string{"bulkhead c", "bulkhead h", "bulkhead k"}}
 	fake := func(s story) result {
 		r := result{story: s}
 		switch causes := filter(s.steps, func(step string) bool { return slices.Contains(want.steps, step) }); {
@@ -58,7 +59,7 @@ func TestShrinkKeepsOnlyTheCause(t *testing.T) {
 		return r
 	}
 
-	long := story{"cni", []string{"ipv6", "unguarded"}, []string{"deploy shop/web", "restart shop/web"}}
+	long := story{"cni", "flatcar", []string{"ipv6", "unguarded"}, []string{"deploy shop/web", "restart shop/web"}}
 	for _, letter := range "abcdefghijklm" {
 		long.steps = append(long.steps, "bulkhead "+string(letter))
 	}
@@ -75,6 +76,7 @@ func TestImportsNothingThatDecides(t *testing.T) {
 	}
 	allowed := []string{
 		"internal/kernel/netns", "internal/lab/bpfpath", "internal/testkit/dockertest", "internal/testkit/podexec",
+		"internal/testkit/kernelprofile",
 		"identity", // it has the protocols of bpfpath
 	}
 	for _, path := range p.Imports {

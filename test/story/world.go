@@ -114,7 +114,7 @@ func (w *world) open(s story) {
 	w.zone.serve(w.outside, netip.AddrPortFrom(w.resolver, dnsPort))
 
 	for i := range max(w.hostCount, 1) {
-		w.hosts = append(w.hosts, newHost(w.dir, i+1))
+		w.hosts = append(w.hosts, newHost(w.dir, i+1, s.kernel))
 	}
 	for _, h := range w.hosts {
 		w.wireHost(h)
