@@ -23,7 +23,7 @@ var updateReference = flag.Bool("update", false, "rewrite the generated part of 
 
 // facility matches the names in package unix for netlink protocols, subsystems of netfilter, optional system calls and
 // optional socket families.
-var facility = regexp.MustCompile(`^(NFNL_SUBSYS_|SYS_|AF_(PACKET|XDP|ALG|VSOCK)$|NETLINK_(ROUTE|NETFILTER|GENERIC|XFRM|AUDIT|CONNECTOR|\w+_DIAG)$)`)
+var facility = regexp.MustCompile(`^(NFNL_SUBSYS_|SYS_(BPF|MEMBARRIER|IO_URING|PERF|FANOTIFY|USERFAULTFD|LANDLOCK|SECCOMP|KCMP)|AF_(PACKET|XDP|ALG|VSOCK)$|NETLINK_(ROUTE|NETFILTER|GENERIC|XFRM|AUDIT|CONNECTOR|\w+_DIAG)$)`)
 
 // usesOfKernel returns the expressions that a file builds, and the facilities that it names.
 func usesOfKernel(file *ast.File) (uses []string) {

@@ -5,7 +5,7 @@ cd "$(dirname "$0")/../.."
 cache=$PWD/.cache/kernels
 declare -A suites=([5.10]=bullseye [6.1]=bookworm [6.12]=trixie)
 read -ra kernels <<<"${KERNELS:-5.10 6.1 6.12}"
-read -ra checks <<<"${CHECKS:-demo verdicts restarts fallbacks groups lookups attacks package refusal}"
+read -ra checks <<<"${CHECKS:-demo verdicts restarts packets fallbacks groups lookups attacks package refusal}"
 
 boot() { test/kernels/boot.sh "$cache/$kernel" "$disk" "$@"; }
 
@@ -17,12 +17,24 @@ go_tests() {
 
 build_package() { go run -C deploy/release . -deb "$cache/bulkhead.deb"; }
 
+fallbacks='Hold|Standby.*|Fallback.*|CheckKernel.*|KernelWithout.*'
+groups='UpgradeToGroups|RegroupingLosesNothing|GroupMemberIsRevoked|NodeFilter.*'
+lookups='QueryFilter.*'
+# One emulated processor finds no race, and would take hours for the tests of size.
+races='Loses?Nothing|LeaksNothing|ChangeOfForm|ChangeKeeps|InALoop|Contention|WhileElementsExpire|AcrossRemoval|DuringResize'
+large='Flood|Fair|Many|Bulk|Churn|Oversized|Bounded|RemovesWorkloads|InitialLoad'
+no_packets='KernelFollows|KernelTable|Faults|Golden|ShutdownState|Signals|RepairsDrift|Watch|Canary|EmptySets'
+
 check_demo() { boot shell bin/demo; }
 check_verdicts() { go_tests test/netpol Kernel; }
 check_restarts() { go_tests test/kernels 'Restarts|MissingRulesAlert'; }
-check_fallbacks() { go_tests firewall 'Hold|Standby.*|Fallback.*|CheckKernel.*|KernelWithout.*'; }
-check_groups() { go_tests firewall 'UpgradeToGroups|RegroupingLosesNothing|GroupMemberIsRevoked|NodeFilter.*'; }
-check_lookups() { go_tests firewall 'QueryFilter.*'; }
+check_fallbacks() { go_tests firewall "$fallbacks"; }
+check_groups() { go_tests firewall "$groups"; }
+check_lookups() { go_tests firewall "$lookups"; }
+# The other tests of firewall, so a new one runs by default. Most wait for packets that must not arrive, so several run at once.
+check_packets() {
+  go_tests firewall '.*' "-test.parallel 4 -test.timeout 0 -test.skip '^Test($fallbacks|$groups|$lookups)\$|$races|$large|$no_packets'"
+}
 check_attacks() {
   local absent=
   [ "$kernel" != 6.1 ] || absent=-test.skip=TestRawFrames/./tricks/tcx_ # Linux 6.6 added the tcx hooks
