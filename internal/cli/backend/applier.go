@@ -70,7 +70,7 @@ func (o *object) applier() Applier {
 	var manager string
 	owners := 0
 	for _, f := range o.ManagedFields {
-		if f.FieldsV1 == nil || !bytes.Contains(f.FieldsV1.Raw, []byte(`"f:spec"`)) {
+		if f.FieldsV1 == nil || !bytes.Contains(f.FieldsV1.GetRawBytes(), []byte(`"f:spec"`)) {
 			continue
 		}
 		owners++

@@ -71,7 +71,7 @@ func managedBy(e edit) string {
 func ownsChangedMode(f metav1.ManagedFieldsEntry, e edit) bool {
 	changes := func(before, after map[string]string) bool {
 		for key, value := range before {
-			if after[key] != value && f.FieldsV1 != nil && bytes.Contains(f.FieldsV1.Raw, []byte(`"f:`+key+`"`)) {
+			if after[key] != value && f.FieldsV1 != nil && bytes.Contains(f.FieldsV1.GetRawBytes(), []byte(`"f:`+key+`"`)) {
 				return true
 			}
 		}

@@ -1,3 +1,5 @@
+//lint:file-ignore SA1019 net/http can neither serve one established connection nor end a client connection with its last stream
+
 package clusterconn
 
 import (

@@ -15,8 +15,8 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
-	"k8s.io/apimachinery/pkg/util/httpstream"
 	"k8s.io/client-go/tools/remotecommand"
+	"k8s.io/streaming/pkg/httpstream"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/restclient"
@@ -151,7 +151,7 @@ func (c *Client) executor(namespace, pod string, query url.Values) (remotecomman
 	if err != nil {
 		return nil, err
 	}
-	spdy, err := remotecommand.NewSPDYExecutor(conn.config, "POST", req.URL())
+	spdy, err := newSPDYExecutor(conn.config, req.URL())
 	if err != nil {
 		return nil, err
 	}

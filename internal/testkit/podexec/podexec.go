@@ -7,8 +7,8 @@ import (
 	"os/exec"
 	"time"
 
-	"k8s.io/apimachinery/pkg/util/httpstream"
-	"k8s.io/apimachinery/pkg/util/httpstream/spdy"
+	"k8s.io/streaming/pkg/httpstream"
+	"k8s.io/streaming/pkg/httpstream/spdy"
 )
 
 // Serve answers a request for the subresource exec of a pod. It runs the requested arguments with program in place of
