@@ -64,12 +64,13 @@ func (f *follower) run(ctx context.Context) {
 			return out, f.noteResult(err)
 		},
 	}
+	backoff := &fastBackoffClock{source: f.source}
 	options := cache.ReflectorOptions{
 		Name:            string(f.kind),
 		TypeDescription: f.kind.String(),
-		Clock:           fastBackoffClock{source: f.source},
+		Clock:           backoff,
 	}
-	cache.NewReflectorWithOptions(lw, &item{}, f, options).RunWithContext(ctx)
+	runReflector(ctx, cache.NewReflectorWithOptions(lw, &item{}, f, options), backoff)
 }
 
 // noteResult records the result of a request and returns its error.

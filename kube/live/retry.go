@@ -2,9 +2,12 @@ package live
 
 import (
 	"context"
+	"math"
 	"math/rand/v2"
 	"time"
 
+	"k8s.io/apimachinery/pkg/util/wait"
+	"k8s.io/client-go/tools/cache"
 	"k8s.io/utils/clock"
 )
 
@@ -29,46 +32,46 @@ func spreadList(ctx context.Context, size int) error {
 	}
 }
 
-// fastBackoffClock is a clock that shortens the backoff of a reflector to a third. The default
+// relistBackoff has the values of a reflector's default backoff, which starts again after relistReset without a failure.
+var relistBackoff = wait.Backoff{Duration: 800 * time.Millisecond, Cap: 30 * time.Second, Steps: math.MaxInt32, Factor: 2, Jitter: 1}
+
+const relistReset = 2 * time.Minute
+
+// runReflector replaces [cache.Reflector.RunWithContext], which does not wait by the reflector's clock.
+func runReflector(ctx context.Context, r *cache.Reflector, c *fastBackoffClock) {
+	delay := relistBackoff.DelayWithReset(c, relistReset)
+	for ctx.Err() == nil {
+		if err := r.ListAndWatchWithContext(ctx); err != nil {
+			cache.DefaultWatchErrorHandler(ctx, r, err)
+		}
+		select {
+		case <-c.After(delay()):
+		case <-ctx.Done():
+		}
+	}
+}
+
+// fastBackoffClock is a clock that shortens the backoff of one reflector to a third. The default
 // backoff grows to between 30 and 60 seconds, which is too long for a policy to wait after a
 // permission was granted. The backoff is shorter still when the server has just become reachable.
 type fastBackoffClock struct {
 	clock.RealClock
 	source *Source
+	timer  *time.Timer // nil before the first wait
 }
 
-// NewTimer implements clock.Clock. Without a resync period, a reflector uses it only for its backoff.
-func (c fastBackoffClock) NewTimer(d time.Duration) clock.Timer {
-	t := &retryTimer{source: c.source, c: make(chan time.Time, 1)}
-	t.Timer = time.AfterFunc(c.source.shortenBackoff(d), func() {
-		select {
-		case t.c <- time.Now():
-		default:
-		}
-	})
+// After implements clock.Clock. A reflector uses it only for its backoff, so for one wait at a time.
+func (c *fastBackoffClock) After(d time.Duration) <-chan time.Time {
+	d = c.source.shortenBackoff(d)
 	c.source.mu.Lock()
-	c.source.retries = append(c.source.retries, t)
-	c.source.mu.Unlock()
-	return t
-}
-
-// retryTimer is the backoff timer of one reflector, which resets it for every wait.
-type retryTimer struct {
-	*time.Timer
-	source *Source
-	c      chan time.Time
-}
-
-func (t *retryTimer) C() <-chan time.Time { return t.c }
-
-func (t *retryTimer) Reset(d time.Duration) bool {
-	active := t.Timer.Stop()
-	select {
-	case <-t.c: // discard a tick of the previous wait
-	default:
+	defer c.source.mu.Unlock()
+	if c.timer == nil {
+		c.timer = time.NewTimer(d)
+		c.source.retries = append(c.source.retries, c.timer)
+	} else {
+		c.timer.Reset(d) // this discards a tick of the previous wait
 	}
-	t.Timer.Reset(t.source.shortenBackoff(d)) // reset the timer last, because it may fire immediately
-	return active
+	return c.timer.C
 }
 
 // shortenBackoff returns how long to wait instead of the reflector's backoff d.
@@ -86,6 +89,6 @@ func (s *Source) shortenBackoff(d time.Duration) time.Duration {
 // retryLocked makes all waiting reflectors retry within retrySpread.
 func (s *Source) retryLocked() {
 	for _, t := range s.retries {
-		t.Timer.Reset(rand.N(retrySpread))
+		t.Reset(rand.N(retrySpread))
 	}
 }

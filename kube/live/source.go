@@ -39,7 +39,7 @@ type Source struct {
 	since        time.Time     // when reached last changed
 	why          string        // why the server is unreachable
 	asked        bool          // at least one request has completed
-	retries      []*retryTimer // one for each kind that has had to retry
+	retries      []*time.Timer // one for each kind that has had to retry
 }
 
 // New returns a Source. It sends no request before Run.

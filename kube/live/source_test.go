@@ -14,8 +14,14 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime"
+	utilruntime "k8s.io/apimachinery/pkg/util/runtime"
+	"k8s.io/apimachinery/pkg/watch"
 	"k8s.io/client-go/features"
 	featuretest "k8s.io/client-go/features/testing"
+	"k8s.io/client-go/tools/cache"
 
 	"github.com/bulkhead-firewall/bulkhead/internal/testkit/wait"
 	"github.com/bulkhead-firewall/bulkhead/kube/live/livetest"
@@ -88,9 +94,9 @@ kind: NetworkPolicy
 metadata: {name: deny, namespace: shop, uid: u2, annotations: {kubectl.kubernetes.io/last-applied-configuration: "{}", team: a}}
 spec: {podSelector: {}, newField: 1}`
 
-// Later versions of client-go turn this gate on, and so can an environment variable.
-func TestFollowsWithWatchList(t *testing.T) {
-	featuretest.SetFeatureDuringTest(t, features.WatchListClient, true)
+// An environment variable can turn this gate off.
+func TestFollowsWithoutWatchList(t *testing.T) {
+	featuretest.SetFeatureDuringTest(t, features.WatchListClient, false)
 	TestFollows(t)
 }
 
@@ -200,25 +206,68 @@ func TestServerAway(t *testing.T) {
 func TestBackSoon(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &Source{log: slog.New(slog.DiscardHandler)}
-		wait := fastBackoffClock{source: s}.NewTimer(time.Hour)
+		backoff := &fastBackoffClock{source: s}
+		retry := backoff.After(time.Hour)
 		for range 3 { // the server refuses for some seconds more
 			s.updateReachability(nil)
 			begin := time.Now()
-			<-wait.C()
+			<-retry
 			if took := time.Since(begin); took > retrySpread {
 				t.Errorf("it waits for %v", took)
 			}
-			wait.Reset(time.Hour)
+			retry = backoff.After(time.Hour)
 		}
-		wait.Reset(0)
-		<-wait.C()
+		backoff.After(0) // its tick must not end the next wait
 		time.Sleep(time.Minute)
 		begin := time.Now()
-		wait.Reset(time.Minute)
-		if <-wait.C(); time.Since(begin) != 20*time.Second {
+		if <-backoff.After(time.Minute); time.Since(begin) != 20*time.Second {
 			t.Errorf("a right that is missing for long is asked for every %v", time.Since(begin))
 		}
 	})
+}
+
+// TestReflectorUsesShortBackoff fails if client-go stops waiting by our clock, after a failed list or a failed watch.
+func TestReflectorUsesShortBackoff(t *testing.T) {
+	// These handlers limit their rate by a global time, which the clock of a bubble would confuse.
+	defer func(before []utilruntime.ErrorHandler) { utilruntime.ErrorHandlers = before }(utilruntime.ErrorHandlers)
+	utilruntime.ErrorHandlers = nil
+
+	for _, failing := range []string{"list", "watch"} {
+		synctest.Test(t, func(t *testing.T) {
+			var attempts []time.Time
+			ctx, cancel := context.WithCancel(t.Context())
+			defer cancel()
+			fail := func() error {
+				if attempts = append(attempts, time.Now()); len(attempts) == 20 {
+					cancel()
+				}
+				return apierrors.NewTooManyRequests("busy", 0)
+			}
+			lw := &cache.ListWatch{
+				ListWithContextFunc: func(context.Context, metav1.ListOptions) (runtime.Object, error) {
+					if failing == "list" {
+						return nil, fail()
+					}
+					return &list{}, nil
+				},
+				WatchFuncWithContext: func(_ context.Context, o metav1.ListOptions) (watch.Interface, error) {
+					if o.SendInitialEvents != nil {
+						return nil, errListFirst
+					}
+					return nil, fail()
+				},
+			}
+
+			backoff := &fastBackoffClock{source: &Source{}}
+			store := cache.NewStore(cache.MetaNamespaceKeyFunc)
+			runReflector(ctx, cache.NewReflectorWithOptions(lw, &item{}, store, cache.ReflectorOptions{Clock: backoff}), backoff)
+			for i := 1; i < len(attempts); i++ {
+				if pause := attempts[i].Sub(attempts[i-1]); pause <= 0 || pause > 20*time.Second {
+					t.Errorf("attempt %d of the %s follows after %v", i, failing, pause)
+				}
+			}
+		})
+	}
 }
 
 // TestUnauthorized verifies that invalid credentials are reported once, not for each kind.
