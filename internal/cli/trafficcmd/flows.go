@@ -25,6 +25,7 @@ func (a *app) flows() *cobra.Command {
 		Long: `List the recorded connections of all nodes, newest last, with the rule and the change that decided them.
 
 Without --since, the list has the newest 5000 rows of 24 hours. A row sums the equal connections of a few minutes.
+Without --since and --until, each recent flow has a row with its own time, so a repeated denial is the newest row.
 The table joins the reports of both ends; -o json, yaml and csv have both. The period and its gaps go to stderr.`,
 		Example: "  bulkhead flows --verdict deny\n  bulkhead flows --since 02:30 --until 03:30 --port 5432\n  bulkhead flows --since 7d -o csv",
 		Args:    cli.NoArgs,

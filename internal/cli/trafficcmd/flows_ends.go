@@ -52,7 +52,7 @@ func otherEnd(flows []api.Flow, f api.Flow) int {
 // continues reports whether a recorded row comes from polling, and can have a counterpart at the other end.
 func continues(f api.Flow) bool {
 	stoppedAtClient := f.Direction == "egress" && f.Verdict == "deny"
-	return (f.Estimated || f.Open) && !f.Last.IsZero() && !stoppedAtClient
+	return (f.Estimated && f.Last.After(f.Time) || f.Open && !f.Last.IsZero()) && !stoppedAtClient
 }
 
 func oppositeDirections(a, b string) bool {

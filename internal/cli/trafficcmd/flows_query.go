@@ -30,6 +30,9 @@ type flowFlags struct {
 
 func (f flowFlags) hasPeriod() bool { return f.since != "" || f.until != "" }
 
+// needsHistory reports whether a flag is set that [api.FlowQuery] cannot express.
+func (f flowFlags) needsHistory() bool { return f != flowFlags{FlowQuery: f.FlowQuery} }
+
 // query validates the flags.
 func (f flowFlags) query(now time.Time) (q api.RecordQuery, err error) {
 	q = api.RecordQuery{Kind: api.RecordCalls, Verdict: f.Verdict, Address: f.address, Policy: f.policy, Limit: f.Limit}
@@ -91,6 +94,11 @@ func parsePortFilter(text string) (protocol string, port uint16, err error) {
 func (a *app) listFlows(ctx context.Context, flags flowFlags, q api.RecordQuery) error {
 	out := flowPrinter{app: a, dated: flags.hasPeriod()}
 	notes := flowNotes{since: q.Since, until: cmp.Or(q.Until, time.Now())}
+	limit := q.Limit
+	if !flags.hasPeriod() { // the newest flow may be in an old row, which names its change
+		q.Limit = max(limit, recentRows)
+	}
+
 	var rows []api.Flow
 	for {
 		page, err := a.readCalls(ctx, q, &notes)
@@ -102,11 +110,19 @@ func (a *app) listFlows(ctx context.Context, flags flowFlags, q api.RecordQuery)
 		}
 
 		rows = append(page.Calls, rows...) // earlier pages remain only if they are newer
-		done := page.Next.IsZero()
-		if q.Newest && len(rows) >= q.Limit {
-			notes.limited = !done || len(rows) > q.Limit
-			rows, done = rows[len(rows)-q.Limit:], true
+		done := page.Next.IsZero() || q.Newest && len(rows) >= q.Limit
+		if done && !flags.hasPeriod() {
+			recent, err := a.readRecent(ctx, flags, q, &notes)
+			if err != nil {
+				return err
+			}
+			rows = separate(rows, recent)
 		}
+		if done && q.Newest {
+			notes.limited = !page.Next.IsZero() || len(rows) > limit
+			rows = rows[max(0, len(rows)-limit):]
+		}
+
 		if done || !q.Newest {
 			notes.addRows(rows)
 			if err := out.print(rows, done); err != nil {
@@ -140,7 +156,7 @@ func (a *app) listRecent(ctx context.Context, flags flowFlags, refused error) er
 	switch {
 	case err != nil:
 		return err
-	case flags == flowFlags{FlowQuery: flags.FlowQuery}:
+	case !flags.needsHistory():
 		out := flowPrinter{app: a}
 		return out.print(flows, true)
 	case api.HasCode(refused, api.Denied):
