@@ -18,7 +18,7 @@ EXHAUSTIVE := github.com/nishanths/exhaustive/cmd/exhaustive@v0.13.0
 # All build tags, so that the tests of the long evaluations are linted too.
 LINT_TAGS  := grpcnotrace,clickhouse,compose,docker,e2e,faults,man,nomad,nri,resolvers,rollback,stories,threenodes,upgrade
 # The previous release, for `make upgrade` and `make rollback`. OLD_BIN=DIR supplies its programs instead of Git's history.
-PREVIOUS   ?= 72b374bc
+PREVIOUS   ?= 304ab9ee
 PREVIOUS_BIN   = $(abspath $(or $(OLD_BIN),.cache/$(PREVIOUS)))
 BUILD_PREVIOUS = $(if $(OLD_BIN),,scripts/build-release.sh $(PREVIOUS) $(PREVIOUS_BIN))
 FUZZTIME   ?= 20s

@@ -6,8 +6,10 @@ package main
 import (
 	"bytes"
 	"crypto/sha256"
+	"errors"
 	"flag"
 	"fmt"
+	"io/fs"
 	"maps"
 	"os"
 	"os/exec"
@@ -25,10 +27,14 @@ const (
 	noticesFile   = "THIRD-PARTY-NOTICES.md"
 )
 
+// sumsFile lists the other files of a release, with their checksums.
+const sumsFile = "SHA256SUMS"
+
 // release identifies a release.
 type release struct {
 	origin
-	version string    // such as v1.2.0
+	version string    // such as v1.2.0, or v1.2.0-0.20260102030405-0123456789ab for a commit without that tag
+	commits int       // in its history
 	date    time.Time // of the commit; every file in every archive has it
 }
 
@@ -96,6 +102,9 @@ func run(o options) error {
 	r, err := stamped(root, plugins[targets[0]])
 	if err != nil {
 		return err
+	}
+	if o.publish != "" && o.publish != r.version {
+		return fmt.Errorf("publish %s: the last commit is %s; tag it first", o.publish, r.version)
 	}
 	r.origin = o.origin
 	files := map[string][]byte{}
@@ -194,6 +203,10 @@ func write(out string, files map[string][]byte) error {
 	if err := os.MkdirAll(out, 0o755); err != nil {
 		return err
 	}
+	if err := removePrevious(out); err != nil {
+		return err
+	}
+
 	var sums []byte
 	for _, name := range slices.Sorted(maps.Keys(files)) {
 		data := files[name]
@@ -202,5 +215,22 @@ func write(out string, files map[string][]byte) error {
 		}
 		sums = fmt.Appendf(sums, "%x  %s\n", sha256.Sum256(data), name)
 	}
-	return os.WriteFile(filepath.Join(out, "SHA256SUMS"), sums, 0o644)
+	return os.WriteFile(filepath.Join(out, sumsFile), sums, 0o644)
+}
+
+// removePrevious removes the files of the release that a folder has, so that a pattern such as bulkhead-chart-*.tgz
+// matches only the new one. Other files stay.
+func removePrevious(out string) error {
+	sums, err := os.ReadFile(filepath.Join(out, sumsFile))
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	for line := range strings.Lines(string(sums)) {
+		if _, name, ok := strings.Cut(strings.TrimSpace(line), "  "); ok && name == filepath.Base(name) {
+			if err := os.Remove(filepath.Join(out, name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+				return err
+			}
+		}
+	}
+	return nil
 }

@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 
 	"github.com/goreleaser/nfpm/v2"
@@ -141,6 +142,15 @@ func pack(format, arch, root, programsDir, assetsDir string, sources map[string]
 	return out.Bytes(), err
 }
 
+// untagged matches the end of a pseudo-version, and captures the time and the hash of its commit.
+var untagged = regexp.MustCompile(`0\.(\d{14})-([0-9a-f]{12})$`)
+
+// packageVersion returns the version in a form that dpkg and rpm sort in the order of the commits. The number of commits
+// orders those of one second, as a rebase makes them. Both tools sort upper case before "alpha", "beta" and "rc".
+func (r release) packageVersion() string {
+	return untagged.ReplaceAllString(strings.TrimPrefix(r.version, "v"), fmt.Sprintf("DEV.${1}.%d.g${2}", r.commits))
+}
+
 // packageInfo returns the metadata of a package with the given contents.
 func packageInfo(root, arch string, contents files.Contents, r release) *nfpm.Info {
 	script := func(name string) string { return filepath.Join(root, "deploy/package", name+".sh") }
@@ -148,7 +158,7 @@ func packageInfo(root, arch string, contents files.Contents, r release) *nfpm.In
 		Name:       "bulkhead",
 		Arch:       arch,
 		Platform:   "linux",
-		Version:    strings.TrimPrefix(r.version, "v"),
+		Version:    r.packageVersion(),
 		Release:    "1",
 		Section:    "net",
 		Maintainer: "The Bulkhead authors <bulkhead@bulkhead.dev>",

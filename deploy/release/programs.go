@@ -6,8 +6,11 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/version"
 )
 
 // programs lists the programs that are released for each Linux architecture.
@@ -40,7 +43,7 @@ func goTool(root string, p platform, args ...string) error {
 	return nil
 }
 
-// versionFile has the version of a checkout.
+// versionFile names the next release of a checkout.
 const versionFile = "internal/version/VERSION"
 
 func readVersion(root string) (string, error) {
@@ -48,17 +51,21 @@ func readVersion(root string) (string, error) {
 	return strings.TrimSpace(string(text)), err
 }
 
-// stamped returns the version of a checkout, and the time of the commit that a program was built from.
+// stamped returns the release of a program that was built from a checkout. Its version is the one that the program reports.
 func stamped(root, program string) (release, error) {
 	info, err := buildinfo.ReadFile(program)
 	if err != nil {
 		return release{}, err
 	}
-	version, err := readVersion(root)
+	next, err := readVersion(root)
 	if err != nil {
 		return release{}, err
 	}
-	r := release{version: version}
+	r := release{version: version.Of(next, info)}
+	if r.commits, err = countCommits(root); err != nil {
+		return release{}, err
+	}
+
 	for _, s := range info.Settings {
 		if s.Key == "vcs.time" {
 			r.date, err = time.Parse(time.RFC3339, s.Value)
@@ -68,4 +75,13 @@ func stamped(root, program string) (release, error) {
 		err = fmt.Errorf("%s: Go stamped no commit into the programs; is git installed?", program)
 	}
 	return r, err
+}
+
+// countCommits returns the length of a checkout's history.
+func countCommits(root string) (int, error) {
+	out, err := exec.Command("git", "-C", root, "rev-list", "--count", "HEAD").Output()
+	if err != nil {
+		return 0, fmt.Errorf("count the commits of %s: %w", root, err)
+	}
+	return strconv.Atoi(strings.TrimSpace(string(out)))
 }
