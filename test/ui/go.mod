@@ -6,8 +6,8 @@ replace github.com/bulkhead-firewall/bulkhead => ../..
 
 require (
 	github.com/bulkhead-firewall/bulkhead v0.0.0
-	github.com/chromedp/cdproto v0.161.4
-	github.com/chromedp/chromedp v0.24.8
+	github.com/chromedp/cdproto v0.162.7
+	github.com/chromedp/chromedp v0.25.0
 )
 
 require (
