@@ -32,7 +32,7 @@ require (
 	github.com/rogpeppe/go-internal v1.16.0
 	github.com/sirupsen/logrus v1.10.2
 	github.com/spf13/cobra v1.10.2
-	github.com/spf13/pflag v1.1.0
+	github.com/spf13/pflag v1.0.10 // v1.1.0 adds "[=true|false]" to the help of every switch
 	github.com/standard-webhooks/standard-webhooks/libraries v1.4.2
 	github.com/valllabh/ocsf-schema-golang v1.0.3
 	github.com/vishvananda/netlink v1.3.1

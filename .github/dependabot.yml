@@ -4,6 +4,8 @@ updates:
     # The second and third module import the first, so one pull request updates a dependency in all three.
     directories: [/, /deploy/release, /test/ui]
     schedule: {interval: weekly}
+    ignore:
+      - {dependency-name: github.com/spf13/pflag, versions: [1.1.0]} # see go.mod
     groups:
       kubernetes: # they work only at the same version
         patterns: ["k8s.io/*", "sigs.k8s.io/*", "helm.sh/*"]
