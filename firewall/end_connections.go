@@ -142,7 +142,7 @@ func (ns *Namespace) reportEnded(ended []sockdiag.Socket) {
 }
 
 // EndConnections closes the matching TCP connections, even if the ruleset allows them. It does not report them to the
-// OnEnded function; the caller must record them.
+// OnEnded function; the caller must record them. No method closes a connection of the workload with itself.
 func (ns *Namespace) EndConnections(ctx context.Context, match func(local, remote netip.AddrPort) bool) error {
 	return ns.locked(func() error {
 		_, err := ns.endMatching(ctx, func(s sockdiag.Socket) bool { return match(s.Local, s.Remote) })
@@ -187,8 +187,12 @@ func (ns *Namespace) endMatching(ctx context.Context, match func(sockdiag.Socket
 	return ns.destroy(ctx, d, matching)
 }
 
-// destroy closes the listed sockets and returns those that it closed, even after an error.
+// destroy closes the listed sockets and returns those that it closed, even after an error. It is the only function that
+// closes any, and spares the connections within the namespace, whatever its caller has matched.
 func (ns *Namespace) destroy(ctx context.Context, d *sockdiag.Conn, list []sockdiag.Socket) (ended []sockdiag.Socket, err error) {
+	if list, err = ns.withOtherEnds(list); err != nil {
+		return nil, fmt.Errorf("network namespace %s: list addresses: %w; denied connections stay open until one side closes them", ns.path, err)
+	}
 	for chunk := range slices.Chunk(list, sockdiag.AtOnce) {
 		if ctx.Err() != nil {
 			return ended, ctx.Err()

@@ -89,6 +89,8 @@ func (p *player) closeDrainingPorts() (reopen func()) {
 
 // hasNoThirdState is law 11.
 func (k *checker) hasNoThirdState(t *turn) {
+	k.loopbacksStayOpen(t)
+
 	for _, s := range t.streams {
 		switch {
 		case k.isNamedGap(t, s.path.call, !s.passes), !s.passes && k.outrunsHandover(t, s.path.call):

@@ -125,6 +125,7 @@ func (k *checker) historyIsTrue(t *turn) {
 
 	for _, row := range calls.Calls {
 		k.require(t, "invents-"+row.Verdict, k.mayHaveHappened(row), "the history has %+v, but the call had the other verdict", row)
+		k.require(t, "has-loopback", row.Port != sidecarPort, "the history has %+v, which is the traffic of a pod with itself", row)
 	}
 	for _, g := range calls.Gaps {
 		k.require(t, "gap-"+g.Reason, k.hasCause(g), "the history has the gap %v, although its daemon kept running", g)

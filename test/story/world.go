@@ -21,6 +21,7 @@ const (
 	dnsPort      = 53
 	echoPort     = 8125 // of UDP, in the services that have the option udp
 	recursorPort = 5335 // of a DNS server that only the application's resolver queries
+	sidecarPort  = 6432 // it listens only on loopback
 )
 
 const gossipPort = "7946"
@@ -92,6 +93,7 @@ type pod struct {
 	addrs     []netip.Addr // one for each family
 	resolver  netip.Addr
 	listeners []net.Listener // nil while it drains
+	loopbacks []loopback
 }
 
 // open creates the machines of a story. Call close even if it fails.
@@ -212,6 +214,7 @@ func (w *world) startPod(s *service) error {
 		return err
 	}
 	w.openPorts(p)
+	p.openLoopbacks()
 	if s.echoes {
 		for _, addr := range p.addrs {
 			w.echo(p.space, netip.AddrPortFrom(addr, echoPort))

@@ -41,7 +41,7 @@ func (c *Client) endOwnClients(ctx context.Context, ns *firewall.Namespace) {
 		return
 	}
 	isNode := func(a netip.Addr) bool {
-		return a.IsLoopback() || slices.Contains(view.NodeAddrs, a) || slices.Contains(view.ProxySources(me), a)
+		return slices.Contains(view.NodeAddrs, a) || slices.Contains(view.ProxySources(me), a)
 	}
 
 	// The workload sees other clients with the node's address too. Listing the node's connections is expensive, so it waits
@@ -57,7 +57,8 @@ func (c *Client) endOwnClients(ctx context.Context, ns *firewall.Namespace) {
 		}
 		same := func(x conntrack.Connection) bool { return x.Backend == local && x.Source == remote }
 		if i := slices.IndexFunc(open.masqueraded[local.Addr()], same); i >= 0 {
-			return isNode(open.masqueraded[local.Addr()][i].Client.Addr())
+			client := open.masqueraded[local.Addr()][i].Client.Addr()
+			return client.IsLoopback() || isNode(client) // only in the node's own list does loopback mean the node
 		}
 		leadsHere := func(p nodefilter.Port) bool { return p.Protocol == identity.TCP && p.Port == local.Port() }
 		mayBeProxy := slices.ContainsFunc(c.server.ingress.Published, leadsHere) && !slices.ContainsFunc(open.toServices[remote.Addr()], same)
