@@ -56,7 +56,7 @@ type ApplyRequest struct {
 
 	// Edits are applied together with Files, if each of their policies is still as the edit found it; see [Patch].
 	Edits []PolicyText `json:"edits,omitempty"`
-	// Shadows are deleted together with an apply. Those that do not exist are ignored.
+	// Shadows are deleted together with an apply. One that does not exist causes a warning.
 	Shadows []PolicyName `json:"shadows,omitempty"`
 	// Decisions are recorded together with an apply, even if no policy differs.
 	Decisions *Decisions `json:"decisions,omitempty"`

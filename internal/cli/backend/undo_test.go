@@ -111,10 +111,24 @@ func TestUndoRevertsWholeStep(t *testing.T) {
 	c.apply(api.ApplyRequest{Files: narrower, Shadow: true})
 	before := c.dump()
 
-	shadows := []api.PolicyName{{Kind: "Policy", Namespace: "shop", Name: "db.shadow"}, {Kind: "Policy", Namespace: "shop", Name: "db"}}
+	shadows := []api.PolicyName{{Kind: "Policy", Namespace: "shop", Name: "db.shadow"}}
 	c.apply(api.ApplyRequest{Files: narrower, Shadows: shadows})
 	c.awaitPolicies("db enforce kubernetes web")
 	c.apply(undoing(0))
+	c.wantObjects(before)
+}
+
+// A step that names a shadow without its suffix must not succeed and leave the object behind.
+func TestStepWithUnknownShadowIsRefused(t *testing.T) {
+	c := newCluster(t, dbPolicy("db", "api", ""))
+	narrower := files(dbPolicy("db", "web", ""))
+	c.apply(api.ApplyRequest{Files: narrower, Shadow: true})
+	before := c.dump()
+
+	shadows := []api.PolicyName{{Kind: "Policy", Namespace: "shop", Name: "db"}}
+	if _, err := c.client.Apply(t.Context(), api.ApplyRequest{Files: narrower, Shadows: shadows}); !api.HasCode(err, api.NotFound) {
+		t.Errorf("got %v, want that the shadow is not found", err)
+	}
 	c.wantObjects(before)
 }
 

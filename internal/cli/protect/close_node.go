@@ -15,6 +15,7 @@ func (r *run) planCloseNode(ctx context.Context, now *rollout.Facts) (plan rollo
 	services, clients := r.OpenToNode(), r.HostNetworkClients()
 	if r.Opts.Only == rollout.CloseNode {
 		plan, err = r.PlanCloseNode(ctx, now, services)
+		plan.Steps = append(r.DiscardNodeShadows(now), plan.Steps...)
 		r.NoteUnclosable(&plan)
 		return plan, "", err
 	}

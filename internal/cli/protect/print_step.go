@@ -145,6 +145,9 @@ func (r *run) stepTitle(step *rollout.Step) string {
 	case rollout.Narrow:
 		return "narrow the policies of " + services
 	case rollout.Discard:
+		if r.Opts.Only == rollout.CloseNode {
+			return fmt.Sprintf("delete the shadows that remain from closing the %s for %s", r.Facts.Words.Node(), services)
+		}
 		return "delete the shadows that tried narrower policies for " + services
 	case rollout.Close:
 		return fmt.Sprintf("close %s for future services, with the policy %s", r.Opts.Namespace, step.Change.Docs[0].Key.Name)

@@ -22,7 +22,13 @@ func (e *Edit) apply(r *api.ApplyRequest, o *Options) error {
 	for _, n := range r.Shadows {
 		ref := state.PolicyRef{Key: policy.Key(n), Shadow: true}
 		old, exists := e.existing[ref]
-		if removable := old.From == source || (o.Preview && old.From == state.SourceKubernetes); exists && !removable {
+		removable := old.From == source || (o.Preview && old.From == state.SourceKubernetes)
+		switch {
+		case !exists && o.NamedShadows: // the name may lack its suffix, and the object would then stay
+			return api.Errorf(api.NotFound, "%s: %s; nothing was changed", ref, notFoundReason(r, o))
+		case !exists: // the daemon's API accepts this
+			e.warnf("%s does not exist, so it is not deleted", ref)
+		case !removable:
 			return api.Errorf(api.Conflict, "%s", howToRemove(old.From, ref))
 		}
 		delete(e.Wanted, ref)

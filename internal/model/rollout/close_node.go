@@ -10,6 +10,8 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/apirow"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
+	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/permit"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
@@ -98,6 +100,35 @@ func (r *Run) PlanCloseNode(ctx context.Context, now *Facts, services []string) 
 	return plan, nil
 }
 
+// DiscardNodeShadows returns the step that deletes the generated shadows of services whose node is closed already, or none.
+// Release v0.7.0 left those in Kubernetes, and so does a user who writes the field by hand.
+func (r *Run) DiscardNodeShadows(now *Facts) []*Step {
+	if r.Opts.Out != "" { // such a run changes only files
+		return nil
+	}
+	open := r.OpenToNode()
+	closesNode := func(p ActivePolicy) bool { return !p.Shadow() && p.parsed != nil && p.parsed.Spec.NoNode }
+	needsShadow := func(service string) bool {
+		return !r.Opts.Selects(service) || slices.Contains(open, service) || len(now.selecting(service, closesNode)) == 0
+	}
+
+	step := &Step{Action: Discard, State: Planned, Change: Change{Shadow: true}}
+	for _, p := range now.Policies {
+		services := slices.Concat(p.Selects, p.Stopped)
+		isDeletable := p.Source == state.SourceAPI || p.Source == state.SourceKubernetes
+		isGenerated := p.Shadow() && !p.wide && permit.IsNodeShadow(p.parsed) && permit.HasNodeShadowName(p.parsed)
+		if isDeletable && isGenerated && len(services) > 0 && !slices.ContainsFunc(services, needsShadow) {
+			step.Services = append(step.Services, services...)
+			step.Change.Deletes = append(step.Change.Deletes, p.storedName())
+		}
+	}
+	if len(step.Services) == 0 {
+		return nil
+	}
+	step.Services = ordered.Union(step.Services)
+	return []*Step{step}
+}
+
 // nodeShadow returns the shadow that tries to close the node of a service, or nil.
 func (f *Facts) nodeShadow(service string) *ActivePolicy {
 	for _, p := range f.selecting(service, ActivePolicy.Shadow) {
@@ -142,7 +173,7 @@ func (r *Run) closingNodes(ctx context.Context, now *Facts, list []api.NodeClosi
 			}
 		}
 		shadow := now.nodeShadow(x.Service)
-		step.Shadows = append(step.Shadows, api.PolicyName(shadow.Key()))
+		step.Shadows = append(step.Shadows, shadow.storedName())
 		if r.Opts.Out != "" && r.Owners.Editable(ctx, shadow.Key()) {
 			c.Docs = append(c.Docs, Edited(api.PolicyText{PolicyName: api.PolicyName(shadow.Key()), Before: shadow.YAML}))
 		}

@@ -198,6 +198,12 @@ func (p ActivePolicy) Key() policy.Key {
 	return policy.Key{Kind: p.Kind, Namespace: p.Namespace, Name: strings.TrimSuffix(p.Name, ".shadow")}
 }
 
+// storedName returns the name by which a request deletes the policy. For a shadow in the Kubernetes API, it differs from
+// [ActivePolicy.Key].
+func (p ActivePolicy) storedName() api.PolicyName {
+	return api.PolicyName{Kind: p.Kind, Namespace: p.Namespace, Name: p.Name}
+}
+
 // selecting returns the policies that select a service and satisfy a condition.
 func (f *Facts) selecting(service string, wanted func(ActivePolicy) bool) (out []ActivePolicy) {
 	for _, i := range f.byService[service] {

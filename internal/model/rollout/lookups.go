@@ -161,7 +161,7 @@ func (r *Run) addLookups(step *Step, service string, p policy.Policy, shadow *Ac
 			return err
 		}
 		edit.Before, edit.After = string(tried), string(active)
-		step.Shadows = append(step.Shadows, api.PolicyName{Kind: shadow.Kind, Namespace: shadow.Namespace, Name: shadow.Name})
+		step.Shadows = append(step.Shadows, shadow.storedName())
 	}
 	if r.Opts.Out != "" { // in a file, the policy itself says that it is a shadow
 		d.Edit = &edit

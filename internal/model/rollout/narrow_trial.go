@@ -78,7 +78,7 @@ func (t *narrowTrial) choiceFor(w *wideness) string {
 func (r *Run) planNarrowed(ctx context.Context, t *narrowTrial, busy map[string]bool) (plan Plan, err error) {
 	step := &Step{State: Planned, Services: t.services, settles: t.settles}
 	for _, shadow := range t.shadows {
-		step.Shadows = append(step.Shadows, api.PolicyName{Kind: shadow.Kind, Namespace: shadow.Namespace, Name: shadow.Name})
+		step.Shadows = append(step.Shadows, shadow.storedName())
 	}
 	discard := func() (Plan, error) {
 		if r.Opts.Out == "" {

@@ -106,7 +106,7 @@ const (
 
 	TryNarrow Action = "try-narrow" // apply narrower policies as shadows
 	Narrow    Action = "narrow"     // give the active policies the rules of those shadows
-	Discard   Action = "discard"    // only delete those shadows
+	Discard   Action = "discard"    // only delete those shadows, or those of a node that is closed
 
 	TryLookups      Action = "shadow-lookups" // apply lists of DNS names as shadows
 	RestrictLookups Action = "lookups"        // make those lists active

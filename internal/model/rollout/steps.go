@@ -205,7 +205,7 @@ func (r *Run) newStep(plan *Plan, action Action, docs map[string][]Document) (*S
 		}
 		if action == Promote {
 			for _, p := range r.Facts.shadowsOf(docs[s.Name]) {
-				step.Shadows = append(step.Shadows, api.PolicyName{Kind: p.Kind, Namespace: p.Namespace, Name: p.Name})
+				step.Shadows = append(step.Shadows, p.storedName())
 			}
 		}
 		if action == Enforce || (action == Promote && s.Stage == Shadow) {

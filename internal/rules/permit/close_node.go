@@ -3,6 +3,7 @@ package permit
 import (
 	"errors"
 	"slices"
+	"strings"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/effect"
@@ -43,10 +44,13 @@ func (w *Writer) CloseNode(service *identity.Workload) (policy.Key, error) {
 	return next.Key(), w.put(next)
 }
 
+// nodeShadowSuffix follows the service in the name of a [Writer.NodeShadow].
+const nodeShadowSuffix = "-close-node"
+
 // NodeShadow returns the shadow that tries [Writer.CloseNode] with rules for some calls.
 func (w *Writer) NodeShadow(service *identity.Workload, calls []Call) policy.Policy {
 	p := policy.Policy{Kind: policy.KindPolicy, Namespace: service.Namespace, Shadow: true}
-	p.Name = w.freeName(p.Key(), service.Service.Name+" close node", nil)
+	p.Name = w.freeName(p.Key(), service.Service.Name+nodeShadowSuffix, nil)
 	p.Spec = policy.Spec{PodSelector: *w.selectorOf(service), NoIsolation: true, NoNode: true}
 	for _, c := range calls {
 		rule := policy.Rule{Peers: []policy.Peer{c.Client.Peer}, Ports: []policy.Port{policy.PortNumber(c.Protocol, c.Port)}}
@@ -60,3 +64,6 @@ func (w *Writer) NodeShadow(service *identity.Workload, calls []Call) policy.Pol
 func IsNodeShadow(p *policy.Policy) bool {
 	return p != nil && p.Kind == policy.KindPolicy && p.Spec.NoNode && p.Spec.NoIsolation && len(p.Spec.Egress) == 0 && !policytext.IsSeparate(p)
 }
+
+// HasNodeShadowName reports whether p is named like a [Writer.NodeShadow], which tells it from a user's shadow of that form.
+func HasNodeShadowName(p *policy.Policy) bool { return strings.Contains(p.Name, nodeShadowSuffix) }
