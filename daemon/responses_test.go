@@ -29,7 +29,7 @@ func (p *process) responded(service, want string) alert.Alert {
 	})
 }
 
-// TestQuarantine verifies that the workload of an alert reaches only its node and that its packets are captured, across
+// TestQuarantine verifies that the workload of an alert is reached only by its node and that its packets are captured, across
 // a restart, until the alert is acknowledged. A rule on trial only reports.
 func TestQuarantine(t *testing.T) {
 	t.Parallel()
@@ -51,7 +51,7 @@ func TestQuarantine(t *testing.T) {
 		n.must(p.reaches(cart.v4, 8080))
 	}
 	a := d.responded("shop/web", "shop/web-1 is in quarantine")
-	d.responded("shop/ad", "preview: shop/ad-1 would reach its node and resolvers only")
+	d.responded("shop/ad", "preview: shop/ad-1 would reach nothing")
 	cut := func(when string) {
 		t.Helper()
 		eventually(t, when+": web reaches nobody", func() error {

@@ -20,7 +20,7 @@ func (a *app) alertQuarantine() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "quarantine ID",
 		Short: "Cut off the workloads of a port-scan alert for a while",
-		Long: `Cut off the workloads of a port-scan alert. They reach only their node and resolvers, and lose their clients.
+		Long: `Cut off the workloads of a port-scan alert. They reach nothing, and lose all clients but their node.
 Their nodes confirm the quarantine in the alert. It ends after --for, or when you acknowledge the alert.`,
 		ValidArgsFunction: a.OneOf(a.alertIDs),
 		RunE: func(cmd *cobra.Command, args []string) error {

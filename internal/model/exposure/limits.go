@@ -26,7 +26,7 @@ func (s *survey) limits() (out []string) {
 		out = append(out, "data can leave in DNS lookups, which are not restricted for "+count.List(open, 5))
 	}
 	if len(s.State.Quarantines) > 0 {
-		out = append(out, "quarantined workloads are shown with the permissions that they have when they are released")
+		out = append(out, "quarantined workloads are shown with the permissions that they have when they are released; until then, only their node can call them")
 	}
 	return out
 }
@@ -46,7 +46,7 @@ func (s *survey) withOpenLookups() (names []string) {
 func (s *survey) lookupsOf(service identity.Service) *api.LookupExposure {
 	out := &api.LookupExposure{Names: []string{}}
 	for _, p := range s.universe.Of(service) {
-		rules := s.State.LookupsOf(p.Workload)
+		rules := s.State.WithoutQuarantines().LookupsOf(p.Workload)
 		if !rules.Enforced() {
 			return nil
 		}

@@ -1,7 +1,6 @@
 package state
 
 import (
-	"cmp"
 	"net/netip"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
@@ -10,7 +9,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy/simulate"
 )
 
-// Decide evaluates a connection at both ends, regardless of modes. A quarantine replaces the policies of its end. A
+// Decide evaluates a connection at both ends, regardless of modes. A quarantine also applies at its end. A
 // peer of kind Node without an address is the node of the workload at the other end.
 func (s *State) Decide(c policy.Connection) policy.Decision {
 	view, c := s.resolveNode(c)
@@ -20,20 +19,19 @@ func (s *State) Decide(c policy.Connection) policy.Decision {
 // DecideSide is the part of [State.Decide] for one end.
 func (s *State) DecideSide(c policy.Connection, d policy.Direction) policy.SideDecision {
 	view, c := s.resolveNode(c)
-	quarantine := s.QuarantinedPeer(c.Client)
-	if d == policy.Ingress {
-		quarantine = s.ingressQuarantine(view, c)
-	}
-	return cmp.Or(quarantine, s.Policies.Set).EvaluateSide(view, c, d)
+	return s.confined(view, c, d, s.Policies.Set.EvaluateSide(view, c, d))
 }
 
 // DecideBackends decides a connection to a Service address for each backend.
 func (s *State) DecideBackends(c policy.Connection) []policy.BackendDecision {
 	backends := s.Policies.Set.EvaluateBackends(s.View, c, nil)
 	for i, b := range backends {
-		c.Server = b.Server
-		c.Port = b.Port
-		backends[i].Decision = s.quarantined(s.View, c, b.Decision)
+		direct := c
+		direct.Server, direct.Port = b.Server, b.Port
+		if b.Server.Workload == c.Client.Workload { // a direct call to itself would pass any quarantine
+			b.Decision.Egress = s.confined(s.View, c, policy.Egress, b.Decision.Egress)
+		}
+		backends[i].Decision = s.quarantined(s.View, direct, b.Decision)
 	}
 	return backends
 }
@@ -134,14 +132,10 @@ func (s *State) resolveNode(c policy.Connection) (*identity.View, policy.Connect
 	return view, c
 }
 
-// quarantined replaces the decision at each quarantined end.
+// quarantined applies the quarantines of both ends to the decision of the policies.
 func (s *State) quarantined(view *identity.View, c policy.Connection, d policy.Decision) policy.Decision {
-	if q := s.QuarantinedPeer(c.Client); q != nil {
-		d.Egress = q.EvaluateSide(view, c, policy.Egress)
-	}
-	if q := s.ingressQuarantine(view, c); q != nil {
-		d.Ingress = q.EvaluateSide(view, c, policy.Ingress)
-	}
+	d.Egress = s.confined(view, c, policy.Egress, d.Egress)
+	d.Ingress = s.confined(view, c, policy.Ingress, d.Ingress)
 	d.Verdict = min(d.Egress.Verdict, d.Ingress.Verdict)
 	return d
 }

@@ -35,6 +35,17 @@ func (s *State) LookupsOf(w *identity.Workload) Lookups {
 	return l
 }
 
+// ConfinedLookups is like LookupsOf, but a quarantine leaves only the internal names. It is for a resolver on the
+// workload's loopback interface, as Docker has one: no egress rule stops the queries that it forwards from the host.
+func (s *State) ConfinedLookups(w *identity.Workload) Lookups {
+	set := s.Quarantines[w.ID]
+	if set == nil {
+		return s.LookupsOf(w)
+	}
+	rules := set.LookupsIn(s.View, w)
+	return Lookups{Mode: policy.Enforce, Active: rules, Tried: rules}
+}
+
 // Enforced reports whether some lookups are stopped.
 func (l Lookups) Enforced() bool {
 	return l.Mode == policy.Enforce && l.Active.Stops()
@@ -78,14 +89,22 @@ func (s *State) ExplainLookup(words directory.Words, clients []identity.Peer, r 
 	if clients[0].Workload == nil {
 		return api.Explanation{}, nil, api.Errorf(api.BadRequest, "%s is not a workload, so no policy restricts its lookups", r.Client)
 	}
-	verdict := func(p identity.Peer) policy.Verdict { return s.LookupsOf(p.Workload).Verdict(r.Server) }
+	verdict := func(p identity.Peer) policy.Verdict {
+		if s.Quarantines[p.Workload.ID] != nil { // it reaches no resolver
+			return policy.Deny
+		}
+		return s.LookupsOf(p.Workload).Verdict(r.Server)
+	}
 	client := slices.MinFunc(clients, func(a, b identity.Peer) int { return cmp.Compare(verdict(a), verdict(b)) })
 
 	rules := s.LookupsOf(client.Workload)
 	x := apirow.ExplainLookup(client.String(), r.Server, rules.Active)
 	x.Verdict = verdict(client).String()
 	x.Egress.Mode = rules.Mode.String()
-	if x.Policy == policy.Deny.String() {
+	if set := s.Quarantines[client.Workload.ID]; set != nil {
+		x.Policy = x.Verdict
+		x.Egress = api.ExplainSide{Isolated: true, Mode: x.Egress.Mode, Verdict: x.Verdict, Reason: set.Policies()[0].Spec.Reason}
+	} else if x.Policy == policy.Deny.String() {
 		x.Remedy = command.Allow(command.Lookup(words.Service(client.Workload.Service), r.Server)).String()
 	}
 	return x, client.Workload, nil

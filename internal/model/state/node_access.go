@@ -1,8 +1,6 @@
 package state
 
 import (
-	"slices"
-
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/portset"
 	"github.com/bulkhead-firewall/bulkhead/policy"
@@ -42,14 +40,4 @@ func DeniedToNode(set *policy.Set, view *identity.View, w *identity.Workload) (d
 		}
 	}
 	return denied
-}
-
-// ingressQuarantine returns the policies that replace those of the server of a connection, or nil. A quarantine admits the
-// node, but does not open one that is closed.
-func (s *State) ingressQuarantine(view *identity.View, c policy.Connection) *policy.Set {
-	set := s.QuarantinedPeer(c.Server)
-	if set != nil && slices.Contains(view.NodeOf(c.Server.Workload), c.Client.Addr) && s.NodeStateOf(c.Server.Workload) == NodeClosed {
-		return nil
-	}
-	return set
 }

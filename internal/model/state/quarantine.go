@@ -10,24 +10,83 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// A quarantined workload can reach only its node and its resolvers, whatever the mode of its service.
+// A quarantine only subtracts: a call passes if both the workload's policies and the quarantine's set allow it, whatever
+// the mode of its service. That set allows no egress, and ingress only from the node. Rules are therefore compiled from
+// the set alone, so that they depend on no peer, and [State.Confine] removes what the policies deny to the node.
 
-// Quarantines maps workload IDs to the policies that replace theirs. It is immutable.
+// Quarantines maps workload IDs to the sets that confine them. It is immutable.
 type Quarantines map[string]*policy.Set
 
-// QuarantineSet returns the policies of a quarantine. why appears in alerts and explanations.
+// QuarantineSet returns the set of a quarantine. why appears in alerts and explanations.
 func QuarantineSet(namespace, why string) (*policy.Set, error) {
-	node := policy.Peer{Network: "node"}
-	dns := policy.Peer{Network: "dns"}
-	return policy.NewSet(policy.Policy{Kind: policy.KindPolicy, Namespace: namespace, Name: "quarantine", Spec: policy.Spec{
-		Reason:      why,
-		PolicyTypes: []networkingv1.PolicyType{networkingv1.PolicyTypeIngress, networkingv1.PolicyTypeEgress},
-		Ingress:     []policy.Rule{{Peers: []policy.Peer{node}}},
-		Egress:      []policy.Rule{{Peers: []policy.Peer{node, dns}}},
-	}})
+	// Only a Deny ends the built-in rule for DNS, and only the admin tier governs a workload's calls to its own Service.
+	noEgress := policy.Policy{Kind: policy.KindClusterNetworkPolicy, Name: "quarantine", Spec: policy.Spec{
+		Reason: why,
+		Tier:   policy.AdminTier,
+		Egress: []policy.Rule{{Action: policy.ActionDeny}},
+	}}
+	isolation := isolating(namespace, why)
+	isolation.Spec.Lookups = &policy.Lookups{}
+	return policy.NewSet(noEgress, isolation)
 }
 
-// isolation returns the policies that replace those of a workload, or nil. An unidentified workload is isolated only
+// UnidentifiedSet is like QuarantineSet for a workload whose policies are unknown, because its labels are. It can reach
+// its node and its resolvers, so that it can start.
+func UnidentifiedSet(namespace, why string) (*policy.Set, error) {
+	p := isolating(namespace, why)
+	p.Spec.Egress = []policy.Rule{{Peers: []policy.Peer{{Network: policy.NetworkNode}, {Network: policy.NetworkDNS}}}}
+	return policy.NewSet(p)
+}
+
+// isolating returns a policy that isolates both directions, and admits the node.
+func isolating(namespace, why string) policy.Policy {
+	return policy.Policy{Kind: policy.KindPolicy, Namespace: namespace, Name: "quarantine", Spec: policy.Spec{
+		Reason:      why,
+		PolicyTypes: []networkingv1.PolicyType{networkingv1.PolicyTypeIngress, networkingv1.PolicyTypeEgress},
+		Ingress:     []policy.Rule{{Peers: []policy.Peer{{Network: policy.NetworkNode}}}},
+	}}
+}
+
+// Confine returns the sides of a workload, given those compiled from [State.SetOf].
+//
+// While the built-in rule for the node applies, the policies' own sides allow its addresses too, and the node filter
+// applies allowNode: false. Only if the configuration has removed that rule can they allow less than a quarantine.
+func (s *State) Confine(w *identity.Workload, sides policy.Sides) policy.Sides {
+	if s.isolation(w.ID) == nil || !s.View.NoNode {
+		return sides
+	}
+	ingress := s.Policies.Set.End(s.View, w, policy.Ingress)
+	var entries []policy.Entry
+	for _, a := range s.View.NodeOf(w) {
+		for _, r := range ingress.Rulings(s.View.Peer(a), nil) {
+			if r.Allow {
+				entries = append(entries, EntriesOf(a, r.Ports, r.Rule)...)
+			}
+		}
+	}
+	sides.Ingress.Entries = policy.ListOf(entries...)
+	return sides
+}
+
+// confined returns the decision at one end of a connection, given that of its policies.
+func (s *State) confined(view *identity.View, c policy.Connection, dir policy.Direction, d policy.SideDecision) policy.SideDecision {
+	end := c.Client
+	if dir == policy.Ingress {
+		end = c.Server
+	}
+	set := s.QuarantinedPeer(end)
+	if set == nil {
+		return d
+	}
+	own := set.EvaluateSide(view, c, dir)
+	awaitsLabels := s.Quarantines[end.Workload.ID] == nil
+	if own.Verdict == policy.Deny || awaitsLabels && dir == policy.Egress {
+		return own
+	}
+	return d
+}
+
+// isolation returns the set that confines a workload, or nil. An unidentified workload is isolated only
 // while its labels could put it under an enforced policy.
 func (s *State) isolation(id string) *policy.Set {
 	if set := s.Quarantines[id]; set != nil {
@@ -43,7 +102,7 @@ func (s *State) isolation(id string) *policy.Set {
 	return nil
 }
 
-// SetOf returns the policies that a workload's rules are made of.
+// SetOf returns the policies that a workload's rules are compiled from; see [State.Confine].
 func (s *State) SetOf(id string) *policy.Set {
 	return cmp.Or(s.isolation(id), s.Policies.Set)
 }

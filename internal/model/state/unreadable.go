@@ -73,7 +73,7 @@ func (u Unreadable) MaySelect(w *identity.Workload) bool {
 }
 
 // UnreadableFor returns the key of an unreadable record that may select a workload, or "". It returns "" for a
-// quarantined workload, because the quarantine replaces all of its policies.
+// quarantined workload, because the quarantine must apply immediately.
 func (s *State) UnreadableFor(id string) string {
 	for _, u := range s.Unreadable {
 		if w := s.View.Workload(id); w != nil && s.isolation(id) == nil && u.MaySelect(w) {

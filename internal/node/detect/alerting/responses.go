@@ -230,14 +230,14 @@ func (am *Manager) recordResponse(id string, kind alert.Kind, text string) {
 // quarantineWorkload puts a workload in quarantine.
 func (am *Manager) quarantineWorkload(r *activeResponse, w dataplane.Workload, preview bool) (text string, started bool, err error) {
 	if preview {
-		return fmt.Sprintf("%s would reach its node and resolvers only", w), false, nil
+		return fmt.Sprintf("%s would reach nothing, and lose all clients but its node", w), false, nil
 	}
 	set, err := state.QuarantineSet(w.Record().Namespace, quarantineReason(r.Alert, r.Until))
 	if err != nil {
 		return "", false, err
 	}
 	am.setQuarantine(w.ID(), set)
-	return fmt.Sprintf("%s is in quarantine: it reaches its node and resolvers only", w), true, nil
+	return fmt.Sprintf("%s is in quarantine: it reaches nothing, and has lost all clients but its node", w), true, nil
 }
 
 // quarantineReason returns the text for alerts and explanations.
@@ -246,7 +246,7 @@ func quarantineReason(alert string, until time.Time) string {
 		until.Local().Format("Jan _2 15:04 MST"), alert, command.AckAlert(alert))
 }
 
-// setQuarantine replaces the policies of a workload with set, or restores them if set is nil.
+// setQuarantine confines a workload to set, or releases it if set is nil.
 func (am *Manager) setQuarantine(id string, set *policy.Set) {
 	am.desired.Quarantine(id, set)
 	am.dataplane.ReconcileAll("quarantine") // the guards of other workloads must now protect it

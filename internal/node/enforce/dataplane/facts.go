@@ -91,10 +91,13 @@ func (w *workload) gatherFacts(g *nsHandle) (*facts, error) {
 	f.mode = f.state.ModeOf(resolve.PodPeer(f.me))
 	f.groups = w.dp.placeGroups(f, f.me)
 	sides := w.sides(g, f.policies, f.groups.Set, f.view, f.me)
-	sides = w.withHeldDenials(f, sides)
+	sides = w.withHeldDenials(f, f.state.At(f.view).Confine(f.me, sides))
 	f.sides = desired.WithDenyActions(w.dp.cfg.OnDeny, sides)
 	f.dns = w.takeDNSInputs(f.view, f.me)
 	f.lookups = f.state.At(f.view).LookupsOf(f.me)
+	if f.record.Engine != "" { // it may have an embedded resolver
+		f.lookups = f.state.At(f.view).ConfinedLookups(f.me)
+	}
 	f.node = f.state.At(f.view).NodeStateOf(f.me)
 	f.queries = w.lookups.Filter(f.me, f.lookups, f.filteredInterfaces)
 	f.clients = w.takeDeniedClients(f)

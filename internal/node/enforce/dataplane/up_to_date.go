@@ -22,7 +22,7 @@ type inputs struct {
 	mode        policy.Mode
 	lookups     state.Lookups
 	node        state.NodeState
-	quarantined bool // set replaces the policies
+	quarantined bool // set is that of a quarantine
 
 	expectsForeign bool // the argument of sources.Protector.For
 	protected      *firewall.Protected

@@ -15,7 +15,7 @@ import (
 // The actions of a response rule.
 const (
 	DoEnforce    = "enforce"    // the client's service gets mode enforce
-	DoQuarantine = "quarantine" // the client's workloads reach their node and resolvers only
+	DoQuarantine = "quarantine" // the client's workloads reach nothing, and lose all clients but their node
 	DoCapture    = "capture"    // the traffic of the client's workloads is written to a pcapng file
 )
 

@@ -41,7 +41,7 @@ func (d *DeniedClients) Of(s *state.State, server *identity.Workload) (out []rul
 
 	for id, list := range d.denied {
 		client := s.View.Workload(id)
-		followsPolicies := s.SetOf(id) == s.Policies.Set && s.UnreadableFor(id) == ""
+		followsPolicies := s.Quarantines[id] != nil || s.SetOf(id) == s.Policies.Set && s.UnreadableFor(id) == ""
 		if client == nil || !followsPolicies || !s.Enforces(client) {
 			continue
 		}

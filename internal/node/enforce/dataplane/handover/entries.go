@@ -3,7 +3,6 @@ package handover
 import (
 	"cmp"
 	"maps"
-	"math"
 	"net/netip"
 	"slices"
 
@@ -21,7 +20,7 @@ func withDenials(sides policy.Sides, view *identity.View, held []Denial) policy.
 	entries := map[policy.Direction][]policy.Entry{}
 	heldBackends := map[identity.VIPKey][]netip.AddrPort{}
 	for _, d := range held {
-		entries[d.direction()] = append(entries[d.direction()], entriesOf(d.Addr, d.Ports)...)
+		entries[d.direction()] = append(entries[d.direction()], state.EntriesOf(d.Addr, d.Ports, rule)...)
 		if !d.Outgoing {
 			continue
 		}
@@ -40,7 +39,7 @@ func withDenials(sides policy.Sides, view *identity.View, held []Denial) policy.
 	backends := slices.Clip(sides.Egress.DeniedBackends)
 	for _, key := range slices.SortedFunc(maps.Keys(heldBackends), byAddress) {
 		if len(heldBackends[key]) == len(view.Backends(key)) {
-			entries[policy.Egress] = append(entries[policy.Egress], entriesOf(key.Addr, portset.Range(key.Protocol, key.Port, key.Port))...)
+			entries[policy.Egress] = append(entries[policy.Egress], state.EntriesOf(key.Addr, portset.Range(key.Protocol, key.Port, key.Port), rule)...)
 			continue
 		}
 		for _, b := range heldBackends[key] {
@@ -57,28 +56,4 @@ func withDenials(sides policy.Sides, view *identity.View, held []Denial) policy.
 		side.Denied = policy.ListOf(append(list, side.Denied.Slice()...)...)
 	}
 	return sides
-}
-
-// entriesOf returns the entries for some ports of an address. Protocols that a policy cannot name are included only if
-// all ports are.
-func entriesOf(a netip.Addr, ports portset.Set) (out []policy.Entry) {
-	peer := identity.Single(a)
-	if ports.Equal(portset.All) {
-		return []policy.Entry{{Peer: peer, Rule: rule}}
-	}
-
-	icmp := identity.ICMP
-	if a.Is6() {
-		icmp = identity.ICMPv6
-	}
-	for _, p := range []identity.Protocol{icmp, identity.TCP, identity.UDP, identity.SCTP} {
-		last := uint16(math.MaxUint16)
-		if p == icmp {
-			last = math.MaxUint8
-		}
-		for _, s := range ports.And(portset.Range(p, 0, last)) {
-			out = append(out, policy.Entry{Peer: peer, Protocol: p, Port: s.Low.Port(), EndPort: s.High.Port(), Rule: rule})
-		}
-	}
-	return out
 }
