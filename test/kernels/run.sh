@@ -9,10 +9,10 @@ read -ra checks <<<"${CHECKS:-demo verdicts restarts packets fallbacks groups lo
 
 boot() { test/kernels/boot.sh "$cache/$kernel" "$disk" "$@"; }
 
-# go_tests PACKAGE PATTERN [FLAG] builds a package's tests here and runs some of them in a guest.
+# go_tests PACKAGE PATTERN [FLAG] builds a package's tests here and runs some of them in a guest. Without udev, nothing loads tun.
 go_tests() {
   go test -vet=off -c -o "$cache/" "./$1" &&
-    boot shell "cd $1; /repo/.cache/kernels/${1##*/}.test -test.v -test.run '^Test($2)\$' ${3-}"
+    boot shell "modprobe tun; cd $1; /repo/.cache/kernels/${1##*/}.test -test.v -test.run '^Test($2)\$' ${3-}"
 }
 
 build_package() { go run -C deploy/release . -deb "$cache/bulkhead.deb"; }
