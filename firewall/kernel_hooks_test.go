@@ -154,6 +154,20 @@ func TestFallbackWithoutGuard(t *testing.T) {
 	w.apply(t, policy.Enforce, egress(allows(allowed)...))
 	wantTraffic(t, "allowed", w, allowed, true)
 	wantTraffic(t, "denied", w, denied, false)
+	allowed.unguarded()
+	allowed.apply(t, policy.Learn, policy.Sides{})
+	for _, c := range []struct {
+		peer, local *testWorkload
+		want        string
+	}{
+		{allowed, allowed, "pass, pass, pass, pass"},
+		{allowed, nil, "pass, pass, not here, not here"},
+		{denied, nil, "drop, not reached, not here, not here"},
+	} {
+		if got, _ := fates(t, w, c.local, probeTo(w, c.peer, false, identity.TCP)); got != c.want {
+			t.Errorf("trace: got %s, want %s", got, c.want)
+		}
+	}
 	if got := strings.Join(w.ns.Warnings(), "\n"); !strings.Contains(got, "no guard on this kernel") {
 		t.Errorf("warnings: %s", got)
 	}

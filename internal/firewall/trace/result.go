@@ -1,6 +1,7 @@
 package trace
 
 import (
+	"maps"
 	"net/netip"
 	"slices"
 	"strings"
@@ -44,6 +45,7 @@ func (t *Trace) summarize(events []traceEvent) Traced {
 			out.Steps[s] = stepOf(path[s])
 		}
 	}
+	t.passMissingGuards(&out)
 	if len(path[onNode]) > 0 {
 		out.Node = stepOf(path[onNode])
 	}
@@ -56,6 +58,22 @@ func (t *Trace) summarize(events []traceEvent) Traced {
 	}
 	out.BackendDenied = out.Node.Fate == Dropped && out.Node.Table == nft.FamilyINet.String()+" "+nodefilter.BackendTable
 	return out
+}
+
+// passMissingGuards completes the steps of the workloads that have no guard, as on some kernels. No event shows that the
+// probe came by there, and nothing could drop it.
+func (t *Trace) passMissingGuards(out *Traced) {
+	if out.Steps[AtClient].Fate == Passed && !t.watches(AtClientGuard) {
+		out.Steps[AtClientGuard].Fate = Passed
+	}
+	if t.to != nil && out.Steps[AtServer].Fate != NotReached && !t.watches(AtServerGuard) {
+		out.Steps[AtServerGuard].Fate = Passed
+	}
+}
+
+// watches reports whether a chain turns tracing on at a stage.
+func (t *Trace) watches(stage Stage) bool {
+	return slices.ContainsFunc(t.parts, func(p tracePart) bool { return slices.Contains(slices.Collect(maps.Values(p.chainStages)), stage) })
 }
 
 // translatedServer returns the first destination in the events that differs from the probe's server. It returns the zero
