@@ -24,12 +24,17 @@ func (n *node) knockFrom(source, to netip.Addr, port uint16, deadline time.Time)
 	})
 }
 
+// dbPolicy returns an ingress policy for a container of Docker.
+func dbPolicy(fields string) api.File {
+	return api.File{Name: "db.yaml", Data: "apiVersion: bulkhead.dev/v1alpha1\nkind: Policy\nmetadata: {name: db, namespace: default}\n" +
+		"spec: {podSelector: {matchLabels: {app: db}}, policyTypes: [Ingress], " + fields + "}\n"}
+}
+
 // publishDB starts a container of Docker whose port 5432 is published as 15432, and enforces a policy with some fields.
 func (p *process) publishDB(db *pod, fields string) {
 	p.n.t.Helper()
 	p.cni(db.dockerRequest(`"5432/tcp":[{"HostPort":"15432"}]`))
-	p.apply("", api.File{Name: "db.yaml", Data: "apiVersion: bulkhead.dev/v1alpha1\nkind: Policy\nmetadata: {name: db, namespace: default}\n" +
-		"spec: {podSelector: {matchLabels: {app: db}}, policyTypes: [Ingress], " + fields + "}\n"})
+	p.apply("", dbPolicy(fields))
 	p.mode("default/db", "enforce")
 }
 
@@ -94,4 +99,19 @@ func TestRefusedTableIsUnconfirmed(t *testing.T) {
 		t.Errorf("got %+v, want unconfirmed because of the table for published ports", p)
 	}
 	d.awaitEnforced(web)
+
+	// No output calls a change active, and the node cannot be closed.
+	if r := d.apply("", dbPolicy(closesNode+", ingress: []")); r.Workloads != 1 {
+		t.Errorf("the change is active in %d workloads, want only in web", r.Workloads)
+	}
+	s, err := d.client.Status(ctx)
+	n.must(err)
+	if len(s.Degraded) != 1 || s.Degraded[0].ID != db.id || !strings.Contains(s.Degraded[0].Error, "refused a table") {
+		t.Errorf("degraded workloads: %+v", s.Degraded)
+	}
+	patch, err := d.client.Patch(ctx, api.PatchRequest{CloseNode: []string{"shop/web"}})
+	n.must(err)
+	if len(patch.NodeClosings) != 1 || !strings.Contains(patch.NodeClosings[0].Obstacle, "CONFIG_NFT_CT") {
+		t.Errorf("closings of the node: %+v", patch.NodeClosings)
+	}
 }

@@ -62,7 +62,7 @@ func emptyQueryFilter(embedded bool) (QueryFilter, error) {
 		return QueryFilter{}, err
 	case f.noRewrite:
 		return QueryFilter{}, noFilter("this kernel does not let nftables rewrite packets")
-	case embedded && f.noUntrack:
+	case embedded && f.noConntrack:
 		return QueryFilter{}, noFilter("this kernel lacks module nft_ct (CONFIG_NFT_CT), needed for Docker's resolver")
 	default:
 		return QueryFilter{Embedded: embedded, NoForward: f.noForward, WideOffsets: f.wideOffsets}, nil

@@ -20,6 +20,10 @@ func NoCut() bool { return probedFeatures().noCut }
 // returns false if the kernel has not been probed yet.
 func NoReject() bool { return probedFeatures().noReject }
 
+// NoConntrack reports whether rules cannot use connection tracking, which the tables on the node need. It returns false if
+// the kernel has not been probed yet.
+func NoConntrack() bool { return probedFeatures().noConntrack }
+
 // KernelNotes names the missing features that only some workloads need, each with its consequence. [CheckKernel] returns
 // the others. It returns nil if the kernel has not been probed yet.
 func KernelNotes() []string { return slices.Clone(probedFeatures().notes) }
@@ -55,7 +59,7 @@ type features struct {
 	noBridge    bool     // the bridge family is missing
 	noRewrite   bool     // DNS queries cannot be filtered
 	noForward   bool     // the node cannot respond to a denied query
-	noUntrack   bool     // packets cannot be exempted from connection tracking
+	noConntrack bool     // rules can neither read connection tracking nor exempt packets from it
 	wideOffsets bool     // rules can read beyond the first 256 bytes of a header
 }
 
@@ -80,7 +84,7 @@ func (f *features) chooseFallbacks(has map[string]bool) {
 
 	f.noRewrite = !has["rewrite"]
 	f.noForward = !has["fwd"]
-	f.noUntrack = !has["ct"]
+	f.noConntrack = !has["ct"]
 	f.wideOffsets = has["offsets"]
 }
 

@@ -81,7 +81,8 @@ var kernelTable = []kernelFeature{
 	},
 	{
 		name: "bridge", title: "the bridge family", option: "CONFIG_NF_TABLES_BRIDGE", partOf: "inet", probe: (*prober).hasBridge,
-		absence: noted, effect: "an interface on a bridge has no guard on the node behind the plugin bandwidth, or without the netdev hooks",
+		absence: noted, effect: "if the netdev hooks are missing too, an interface on a bridge, such as Docker's, has no guard; " +
+			"if the CNI plugin bandwidth shapes such an interface, its guard is inside the container",
 	},
 	{
 		name: "queue", title: "module nft_queue or nfnetlink_queue", option: "CONFIG_NFT_QUEUE, CONFIG_NETFILTER_NETLINK_QUEUE",

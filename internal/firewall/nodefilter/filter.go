@@ -174,8 +174,8 @@ func (f *Filter) Prune(keep func(netip.Addr) bool, keepPorts bool) error {
 	f.backends.dropInherited(gone)
 	f.published.dropInherited(func(slot) bool { return !keepPorts })
 	f.pruneOwnClients(keep, keepPorts)
-	return errors.Join(f.backends.flush(f.kernel), f.published.flush(f.kernel), f.flushOwnClients(),
-		f.groups.release(f.kernel, gone),
+	_ = errors.Join(f.backends.flush(f.kernel), f.published.flush(f.kernel), f.flushOwnClients()) // Read retries, and reports it
+	return errors.Join(f.groups.release(f.kernel, gone),
 		f.masquerade.release(f.kernel, func(a netip.Addr) bool { return f.workloads.claimed(a) || gone(a) }))
 }
 

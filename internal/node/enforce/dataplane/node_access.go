@@ -2,8 +2,10 @@ package dataplane
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 
+	"github.com/bulkhead-firewall/bulkhead/firewall"
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/firewall/nodefilter"
@@ -51,13 +53,22 @@ func (w *workload) nodeFault() string {
 	if w.probesUnknown.Load() {
 		return "its node may reach every port, because its probes are unknown until the Kubernetes API lists the pod"
 	}
-	if w.dp.backends == nil {
-		return ""
-	}
-	if err := cmp.Or(w.dp.backends.Refusal(w.id), w.lookups.Refusal()); err != nil {
-		return "the kernel refused a table on its node, so denied traffic may pass: " + err.Error()
+	if err := w.refusal(); err != nil {
+		return err.Error()
 	}
 	return ""
+}
+
+// refusal returns an error while the kernel refuses a table on the node that the workload needs. Its own rules are active
+// nevertheless, so a reconcile does not fail, and the container starts.
+func (w *workload) refusal() error {
+	if w.dp.backends == nil {
+		return nil
+	}
+	if err := cmp.Or(w.dp.backends.Refusal(w.id), w.lookups.Refusal()); err != nil {
+		return fmt.Errorf("the kernel refused a table on its node, so denied traffic may pass: %w", err)
+	}
+	return nil
 }
 
 // withNodeAccess corrects the record of a connection from the node that the workload's own rules passed and policy denies.
@@ -72,6 +83,14 @@ func (w *workload) withNodeAccess(r flow.Record) (_ flow.Record, report bool) {
 		r.Verdict = policy.Alert
 	}
 	return r, r.Event != flow.Usage // the counter includes the clients that the node forwards, which it reports itself
+}
+
+// Unclosable returns why no policy can close this node, or "".
+func (dp *Manager) Unclosable() string {
+	if firewall.NoConntrack() {
+		return "its kernel lacks module nft_ct (CONFIG_NFT_CT)"
+	}
+	return ""
 }
 
 // OpenProbes returns why pods in the node's network can reach the ports of probes, or "".

@@ -146,7 +146,7 @@ func (dp *Manager) Start(ctx context.Context) {
 	}
 	wait, cancel := context.WithTimeout(ctx, adoptWait)
 	defer cancel()
-	if synced := dp.Sync(wait, "start"); synced < len(restored) {
+	if synced := dp.SyncOwnRules(wait, "start"); synced < len(restored) {
 		dp.log.Warn("workloads not adopted yet", "count", len(restored)-synced)
 	}
 }

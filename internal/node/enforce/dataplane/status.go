@@ -51,6 +51,8 @@ func (w *workload) Describe(row *api.Workload) {
 	} else if !active.Valid {
 		row.Error = "not active yet"
 		row.Pending = true
+	} else if err := w.refusal(); err != nil {
+		row.Error = err.Error()
 	}
 }
 
@@ -88,7 +90,7 @@ const (
 func (w *workload) protection() string {
 	active := w.Active()
 	switch {
-	case active.err != nil:
+	case active.err != nil || w.refusal() != nil:
 		return protectionFailed
 	case !active.Valid:
 		return protectionPending

@@ -6,9 +6,20 @@ import (
 	"slices"
 )
 
-// Sync reconciles the workloads that are not up to date, waits until they finish or ctx ends, and returns how many of
-// all workloads are up to date.
+// Sync is like SyncOwnRules, but does not count a workload while the kernel refuses a table on the node that it needs.
 func (dp *Manager) Sync(ctx context.Context, cause string) int {
+	synced := dp.SyncOwnRules(ctx, cause)
+	for _, w := range dp.all() {
+		if w.refusal() != nil && w.Active().err == nil {
+			synced--
+		}
+	}
+	return max(synced, 0)
+}
+
+// SyncOwnRules reconciles the workloads that are not up to date, waits until they finish or ctx ends, and returns how
+// many of all workloads are up to date. A starting pod waits for no more than that, so a refused table delays none.
+func (dp *Manager) SyncOwnRules(ctx context.Context, cause string) int {
 	dp.syncSharedAddresses()
 	all := dp.all()
 	outdated := dp.outdated(all)

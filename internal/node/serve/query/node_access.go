@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
@@ -18,11 +19,13 @@ import (
 // nodeAccess is what one node knows about the calls of its own network. A daemon that answers can read allowNode in a policy.
 type nodeAccess struct {
 	OpenProbes string           // why pods in its network can reach the ports of probes, if they can
+	Unclosable string           // why its own clients cannot be filtered, if they cannot
 	Learned    []api.Connection // its calls that are in the baselines
 }
 
 func (q *Service) localNodeAccess(_ context.Context, withCalls bool) (out nodeAccess, _ error) {
 	out.OpenProbes = q.Dataplane.OpenProbes()
+	out.Unclosable = q.Dataplane.Unclosable()
 	if !withCalls {
 		return out, nil
 	}
@@ -66,6 +69,20 @@ func (n nodeAccesses) openProbes(workloads ...*identity.Workload) string {
 	return ""
 }
 
+// obstacle returns why no service can close its node, or "". Any node may get a pod of the service.
+func (n nodeAccesses) obstacle() string {
+	if len(n.missing) > 0 {
+		return fmt.Sprintf("an older daemon would drop a policy with allowNode, and node %s cannot confirm its version: %s; "+
+			"upgrade or repair it first", n.missing[0].Node, n.missing[0].Reason)
+	}
+	for _, node := range slices.Sorted(maps.Keys(n.answers)) {
+		if why := n.answers[node].Unclosable; why != "" {
+			return fmt.Sprintf("%s cannot filter its own clients, because %s; install the module, and restart the daemon", node, why)
+		}
+	}
+	return ""
+}
+
 // closeNodes adds the edits that make the node an ordinary client of some services.
 func (q *Service) closeNodes(ctx context.Context, b *patch.Builder, source patch.Source, services []string) error {
 	nodes, err := q.gatherNodeAccess(ctx, true)
@@ -90,10 +107,7 @@ func (q *Service) closeNodes(ctx context.Context, b *patch.Builder, source patch
 		if s, err := identity.ParseService(service); err == nil {
 			closing.OpenProbes = nodes.openProbes(source.Services.Workloads(s)...)
 		}
-		if len(nodes.missing) > 0 { // any node may get a pod of the service
-			closing.Obstacle = fmt.Sprintf("an older daemon would drop a policy with allowNode, and node %s cannot confirm its version: %s; "+
-				"upgrade or repair it first", nodes.missing[0].Node, nodes.missing[0].Reason)
-		}
+		closing.Obstacle = cmp.Or(nodes.obstacle(), closing.Obstacle)
 		b.Patch.NodeClosings = append(b.Patch.NodeClosings, *closing)
 	}
 	return nil

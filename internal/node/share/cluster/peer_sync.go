@@ -40,7 +40,7 @@ func (c *Member) onPeerSync(ctx context.Context, from string, q syncRequest) (rp
 		}
 	}
 	c.applyChanges()
-	synced := c.dataplane.Sync(ctx, "cluster: "+from+" starts")
+	synced := c.dataplane.SyncOwnRules(ctx, "cluster: "+from+" starts")
 	if all := c.dataplane.Count(); synced < all {
 		return nil, fmt.Errorf("active in %d of %d workloads", synced, all)
 	}
