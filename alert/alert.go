@@ -32,14 +32,16 @@ const (
 	Bound            Kind = "bound"             // high: a workload exceeded maxEntries, or its record of peers is full; low if a reply set stays full
 	Cluster          Kind = "cluster"           // high or critical: an unauthorized update from a member, or a conflicting address claim, was rejected, or a concurrent change was lost
 	State            Kind = "state"             // critical: the stored state was damaged and set aside; policies, modes and workloads come from copies, history and learned calls are lost
-	DaemonDown       Kind = "daemon-down"       // high; medium for a past downtime that refused no start: the workloads of a node have had no daemon for a minute, or the daemon is back after that or after refused starts
+	DaemonDown       Kind = "daemon-down"       // high; medium for a past downtime without a refused start or the emergency switch: the workloads of a node have had no daemon for a minute, or the daemon is back after that or after refused starts
 	Unprotected      Kind = "unprotected"       // high: a protected Compose project or service seems to run under another name, without its policies
+	Emergency        Kind = "emergency"         // high: a user turned on the emergency switch; the alert stays open until the switch is lifted
 )
 
 // Kinds lists all kinds.
 var Kinds = []Kind{
 	NewEdge, DeniedBy, PortScan, DNSTunnel, NewDestination, ProtocolMismatch, LateralMovement, Beaconing, Volume,
 	Spoof, RawSocket, Tamper, Shadow, Expired, Bound, Cluster, State, DeniedLookup, DaemonDown, Unprotected,
+	Emergency,
 }
 
 // Severity orders alerts.
@@ -132,7 +134,7 @@ type Details struct {
 	LastLetThrough  time.Time `json:"lastLetThrough,omitzero"`  // time of the last such event; verdict applies only to those
 
 	Cause     string     `json:"cause,omitempty"`     // denied: the change of policies or modes that cut these connections
-	Episode   string     `json:"episode,omitempty"`   // the connection that began it, after earlier alerts of the client had gone quiet
+	Episode   string     `json:"episode,omitempty"`   // the connection that began it, after earlier alerts of the client had gone quiet; emergency: the use of the switch
 	Scan      string     `json:"scan,omitempty"`      // ID of the possible scan that it is part of; set if it began with a port where nothing listens
 	Sweep     bool       `json:"sweep,omitempty"`     // port-scan: many of the ports listen, and policy denies them
 	Changes   []string   `json:"changes,omitempty"`   // tamper: the changes that can be allowed for the service

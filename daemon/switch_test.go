@@ -1,6 +1,7 @@
 package daemon
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
@@ -10,6 +11,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/bulkhead-firewall/bulkhead/alert"
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/files/downtime"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/nodetest/fixture"
@@ -155,6 +157,7 @@ func TestSwitchWithoutDaemonInCluster(t *testing.T) {
 	b = l.start(1)
 	b.awaitSwitch(true)
 	a.awaitSwitch(true)
+	a.awaitEmergencies(1, 0)
 
 	// A lift on another node outranks an earlier request.
 	b.kill()
@@ -166,6 +169,7 @@ func TestSwitchWithoutDaemonInCluster(t *testing.T) {
 	a.do(api.ApplyRequest{Do: api.DoLift})
 	l.start(1).awaitSwitch(false)
 	a.awaitSwitch(false)
+	a.awaitEmergencies(0, 1)
 }
 
 func TestSwitchWithoutDaemonRespectsSigning(t *testing.T) {
@@ -242,4 +246,61 @@ func TestAdoptOnAnotherNode(t *testing.T) {
 	if _, err := a.client.Names(all); err != nil || coverage.Answered != 2 {
 		t.Errorf("names covers %+v, %v; want both nodes", coverage, err)
 	}
+}
+
+// awaitEmergencies waits until the daemon lists so many alerts about the switch, and returns the open ones.
+func (p *process) awaitEmergencies(open, closed int) (list []alert.Alert) {
+	p.n.t.Helper()
+	eventually(p.n.t, "the alerts about the switch", func() error {
+		all, err := p.client.Alerts(ctx, string(alert.Emergency), 0)
+		list = nil
+		for _, raw := range all {
+			var a alert.Alert
+			if err = errors.Join(err, json.Unmarshal(raw, &a)); err == nil && a.Details.Acked.IsZero() {
+				list = append(list, a)
+			}
+		}
+		if err == nil && (len(list) != open || len(all) != open+closed) {
+			err = fmt.Errorf("got %s, want %d open and %d closed", all, open, closed)
+		}
+		return err
+	})
+	return list
+}
+
+func TestSwitchAlertStaysOpenUntilTheLift(t *testing.T) {
+	t.Parallel()
+	n := newNode(t)
+	d := n.start("defaultMode: enforce")
+	n.mustSwitch()
+	a := d.awaitEmergencies(1, 0)[0]
+	if a.Severity != alert.High || !strings.Contains(a.Reason, "alice") {
+		t.Errorf("got a %s alert: %s; want a high one that names alice", a.Severity, a.Reason)
+	}
+	if _, err := d.client.MarkAlert(ctx, api.AlertMark{ID: a.ID, Ack: true}); !api.HasCode(err, api.Conflict) {
+		t.Errorf("acknowledging it: got %v, want a conflict", err)
+	}
+
+	d.kill()
+	d = n.start("defaultMode: enforce")
+	if again := d.awaitEmergencies(1, 0)[0]; again.ID != a.ID {
+		t.Errorf("the alert has the ID %s after a restart, want %s", again.ID, a.ID)
+	}
+	d.do(api.ApplyRequest{Do: api.DoLift})
+	d.awaitEmergencies(0, 1)
+
+	d.do(api.ApplyRequest{Do: api.DoRollback})
+	d.awaitEmergencies(1, 1)
+	d.kill()
+	n.mustSwitch("--lift")
+	d = n.start("defaultMode: enforce")
+	n.mustSwitch("--who", "bob") // it may be lifted before its alert is listed
+	d.do(api.ApplyRequest{Do: api.DoLift})
+	eventually(t, "the end of all alerts", func() error {
+		list, err := d.client.Alerts(ctx, string(alert.Emergency), 0)
+		if text := fmt.Sprintf("%s", list); err == nil && (!strings.Contains(text, "bob") || strings.Count(text, `"acked"`) != len(list)) {
+			err = errors.New(text)
+		}
+		return err
+	})
 }

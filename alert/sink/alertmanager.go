@@ -63,7 +63,7 @@ func (s *alertmanagerSink) Refresh(ctx context.Context, all []alert.Alert) error
 				ended[key] = previous
 				delete(next, key)
 			}
-		case now.Sub(a.Last) < activeFor:
+		case now.Sub(a.Last) < activeFor || isStanding(a):
 			if previous != nil {
 				f.until = previous.until
 			}
@@ -105,6 +105,9 @@ func (s *alertmanagerSink) renewOrResolve(all []alert.Alert, now time.Time) (ren
 	}
 	return renewed, resolved
 }
+
+// isStanding reports whether an alert describes a state instead of events. The daemon acknowledges it when the state ends.
+func isStanding(a *alert.Alert) bool { return a.Kind == alert.Emergency }
 
 // silenced reports whether an alert is acknowledged or muted.
 func silenced(a *alert.Alert, now time.Time) bool {

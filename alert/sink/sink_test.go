@@ -245,6 +245,15 @@ func TestAlertmanager(t *testing.T) {
 	}
 }
 
+func TestAlertmanagerKeepsStandingAlerts(t *testing.T) {
+	url, got := receive(t, http.StatusOK)
+	s := open(t, Config{Kind: Alertmanager, URL: url}).(*alertmanagerSink)
+	a := alert.Alert{Kind: alert.Emergency, Last: time.Now().Add(-24 * time.Hour)}
+	if err := s.Refresh(t.Context(), []alert.Alert{a}); err != nil || len(got) != 1 || len(s.firing) != 1 {
+		t.Errorf("a day later, %d alerts fire: %v", len(s.firing), err)
+	}
+}
+
 // When an alert escalates, its earlier form is resolved, so that one cause fires only once.
 func TestAlertmanagerEscalation(t *testing.T) {
 	url, got := receive(t, http.StatusOK)

@@ -89,13 +89,20 @@ func (n *Node) connectChanges() {
 	if n.Cluster != nil {
 		n.Hub.Connect(n.Cluster)
 	}
-	n.Outage.Connect(outage.Hooks{Publish: n.Cluster.PublishEarlier, Published: n.Cluster.WorkloadsOf, Leading: n.Kubernetes.Leading})
+	n.Outage.Connect(outage.Hooks{
+		Publish:    n.Cluster.PublishEarlier,
+		Published:  n.Cluster.WorkloadsOf,
+		Leading:    n.Kubernetes.Leading,
+		Alerts:     n.Alerting.OfKind,
+		CloseAlert: n.Alerting.Close,
+	})
 	n.Attach.Connect(attach.Hooks{
 		AwaitPod:    n.Kubernetes.AwaitPod,
 		InInventory: n.Inventory.Lists,
 		NotifyNodes: n.Cluster.NotifyNodes,
 		InstalledAt: n.Kubernetes.InstalledAt,
 		Unchained:   n.Kubernetes.ReportUnchained,
+		UnderSwitch: n.Outage.UnderSwitch,
 	})
 	n.Host.Connect(hostnet.Hooks{
 		AddrsChanged:    n.Dataplane.UpdateNodeAddrs,

@@ -10,6 +10,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/change"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -28,6 +29,10 @@ func (am *Manager) MarkAlert(ctx context.Context, m api.AlertMark) (api.AlertMar
 	}
 	if len(m.Message) > change.MaxMessage {
 		return api.AlertMarked{}, api.Errorf(api.BadRequest, "message of %d bytes, limit %d", len(m.Message), change.MaxMessage)
+	}
+	if m.Ack && am.desired.Snapshot().Emergency() && slices.ContainsFunc(list, isOpenEmergency) {
+		return api.AlertMarked{}, api.Errorf(api.Conflict,
+			"alert %s stays open while the emergency switch is on; mute it for a while, or lift the switch: %s", m.ID, command.Lift())
 	}
 	if m.Quarantine != "" {
 		if err := am.requestQuarantine(m, list); err != nil {
@@ -48,6 +53,19 @@ func (am *Manager) MarkAlert(ctx context.Context, m api.AlertMark) (api.AlertMar
 	am.delivery.Refresh()
 	am.audit.Record(ctx, "mark alert", api.AuditChange{Name: "alert " + m.ID, After: markText(m)})
 	return api.AlertMarked{Alerts: len(list)}, nil
+}
+
+func isOpenEmergency(a alert.Alert) bool {
+	return a.Kind == alert.Emergency && a.Details.Acked.IsZero()
+}
+
+// OfKind returns the retained alerts of all nodes that have a kind.
+func (am *Manager) OfKind(kind alert.Kind) []alert.Alert { return am.alertsOf(string(kind), 0) }
+
+// Close acknowledges an alert whose cause has ended, and notifies the sinks that follow such changes.
+func (am *Manager) Close(id string) {
+	am.alerts.List.Ack(id)
+	am.delivery.Refresh()
 }
 
 func markText(m api.AlertMark) string {

@@ -74,13 +74,8 @@ func podsByNode(view *identity.View) map[string]nodePods {
 
 // checkNodes raises one alert for each node whose workloads have had no daemon for [reportAfter].
 func (m *Monitor) checkNodes() {
-	alive, missing := m.env.Hub.Nodes()
-	isReporter := slices.Min(alive) == m.env.Config.Node
-	if m.env.Config.Cluster == nil {
-		isReporter = m.hooks.Leading()
-	}
-
-	for _, n := range m.overdue(m.Down(missing), isReporter) {
+	_, missing := m.env.Hub.Nodes()
+	for _, n := range m.overdue(m.Down(missing), m.isReporter()) {
 		a := m.newAlert(alert.DaemonDown, alert.High)
 		a.Reason = fmt.Sprintf("the daemon of %s has not answered since %s: %s", n.Node, n.Since.UTC().Format(time.RFC3339), n.Effect)
 		a.Advice = fmt.Sprintf("repair that daemon; to allow all traffic meanwhile: %s", command.AllModes("learn"))
@@ -89,6 +84,15 @@ func (m *Monitor) checkNodes() {
 		}
 		m.env.Alerts.Send(a)
 	}
+}
+
+// isReporter reports whether this node raises the alerts that concern the whole cluster.
+func (m *Monitor) isReporter() bool {
+	if m.env.Config.Cluster == nil {
+		return m.hooks.Leading()
+	}
+	alive, _ := m.env.Hub.Nodes()
+	return slices.Min(alive) == m.env.Config.Node
 }
 
 // overdue updates the absences, and returns the nodes to report now. Every node keeps the times, because it may become

@@ -1,6 +1,6 @@
-// Package outage reports lost protection that no packet shows: a node without a daemon, containers that cannot start, and
-// a protected service that has returned under another name. It also applies the emergency switch that was used while the
-// daemon was down.
+// Package outage reports lost protection that no packet shows: a node without a daemon, containers that cannot start, the
+// emergency switch, and a protected service that has returned under another name. It also applies the switch that was used
+// while the daemon was down.
 package outage
 
 import (
@@ -37,6 +37,9 @@ type Monitor struct {
 	opened   bool             // the daemon owns the files
 	request  downtime.Request // that was waiting at the start
 	switchOn *bool            // as it is in the file; nil if that is not known
+	excused  period           // the latest one in which the switch let containers start without rules
+
+	standing standing
 
 	mu     sync.Mutex
 	absent map[string]*absence // by node
@@ -52,6 +55,10 @@ type Hooks struct {
 	Published func(node string) int
 	// Leading reports whether the Kubernetes API has elected this daemon.
 	Leading func() bool
+	// Alerts returns the retained alerts of all nodes that have a kind.
+	Alerts func(alert.Kind) []alert.Alert
+	// CloseAlert acknowledges an alert.
+	CloseAlert func(id string)
 }
 
 // New creates the Monitor. Call Connect before using it.
@@ -75,6 +82,7 @@ func (m *Monitor) Run(ctx context.Context) error {
 		last = time.Now()
 
 		m.mirrorSwitch()
+		m.checkSwitch(false)
 		m.forgetFailedStarts()
 		m.checkNodes()
 		m.checkRenames()

@@ -148,3 +148,19 @@ func TestRenames(t *testing.T) {
 		}
 	}
 }
+
+// The daemon finds some containers only after it has applied the switch, or even its lift.
+func TestStartsUnderTheSwitch(t *testing.T) {
+	r := newRig(t)
+	on := time.Now().Add(-time.Hour)
+	request := downtime.Request{On: &downtime.Order{Time: on}, Lift: &downtime.Order{Time: on.Add(time.Minute)}}
+	if err := r.files.PutRequest(request); err != nil {
+		t.Fatal(err)
+	}
+	r.Open()
+	for after, want := range map[time.Duration]bool{-time.Second: false, time.Second: true, 2 * time.Minute: false} {
+		if got := r.UnderSwitch(on.Add(after)); got != want {
+			t.Errorf("%v after the switch: got %t", after, got)
+		}
+	}
+}

@@ -74,9 +74,11 @@ func (m *Monitor) reportDowntime(since time.Time, request downtime.Request) {
 		a.Severity = alert.High
 		a.Advice += ", and check that those containers run now"
 	}
-	if request.On != nil && m.desired.Snapshot().Modes.Emergency() {
+	if request.On != nil {
 		a.Severity = alert.High
-		a.Advice += "; to enforce again: " + command.Lift().String()
+		if m.desired.Snapshot().Emergency() {
+			a.Advice += "; to enforce again: " + command.Lift().String()
+		}
 	}
 	m.env.Alerts.Send(a)
 }

@@ -1,6 +1,7 @@
 package outage
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"time"
@@ -24,6 +25,12 @@ func (m *Monitor) Open() {
 	m.opened = true
 	m.lastBeat = m.files.LastBeat()
 	m.request, _ = m.files.Request()
+	if m.request.On != nil {
+		m.excused.from = m.request.On.Time
+	}
+	if m.request.Lift != nil {
+		m.excused.until = m.request.Lift.Time
+	}
 	if err := errors.Join(m.files.RemoveStale(), m.files.PutSettings(uninstall.SettingsOf(m.env.Config))); err != nil {
 		m.env.Log.Warn("the emergency switch may not work without the daemon", "err", err)
 	}
@@ -86,10 +93,27 @@ func (m *Monitor) Returned() {
 		m.env.Log.Error("the request of the emergency switch is not removed", "err", err)
 	}
 	m.reportDowntime(m.lastBeat, m.request)
+	m.standing.begin(m.env.Now())
+	m.checkSwitch(m.request.On != nil)
 }
 
 // PlanApplied follows a change of modes. It is synchronous, so that containers need the daemon again when a lift returns.
-func (m *Monitor) PlanApplied(*desired.Plan) { m.mirrorSwitch() }
+func (m *Monitor) PlanApplied(p *desired.Plan) {
+	m.mirrorSwitch()
+	m.checkSwitch(!p.Remote && !p.Modes.Switch.Same(p.ModesBefore.Switch))
+}
+
+// period is a span of time. from is zero if there is none, and until is zero while it lasts.
+type period struct{ from, until time.Time }
+
+// UnderSwitch reports whether the emergency switch let containers start without rules at a recent time.
+func (m *Monitor) UnderSwitch(at time.Time) bool {
+	m.mirrorSwitch() // a switch that is not stored yet has no plan
+	m.switchMu.Lock()
+	defer m.switchMu.Unlock()
+	p := m.excused
+	return !p.from.IsZero() && !at.Before(p.from) && (p.until.IsZero() || at.Before(p.until))
+}
 
 // mirrorSwitch lets containers start without the daemon while the switch is on. A service with a mode that overrides the
 // switch must not start open, and the plugin cannot tell services apart, so one such service ends that.
@@ -101,6 +125,12 @@ func (m *Monitor) mirrorSwitch() {
 	}
 	e := m.desired.EmergencyRow()
 	on := e != nil && e.Exceptions == 0
+	switch lasts := !m.excused.from.IsZero() && m.excused.until.IsZero(); {
+	case on && !lasts:
+		m.excused = period{from: cmp.Or(e.Since, m.env.Now())}
+	case !on && lasts && m.standing.hasBegun(): // until then, the request may not have been applied
+		m.excused.until = m.env.Now()
+	}
 	if m.switchOn != nil && *m.switchOn == on {
 		return
 	}

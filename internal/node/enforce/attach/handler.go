@@ -58,6 +58,8 @@ type Handler struct {
 
 // Hooks are the calls into components that know about pods and other nodes.
 type Hooks struct {
+	// UnderSwitch reports whether the emergency switch let containers start without rules at a time.
+	UnderSwitch func(time.Time) bool
 	// AwaitPod waits briefly for the Kubernetes object of a pod and reports whether it exists.
 	AwaitPod func(ctx context.Context, pod, uid string) bool
 	// InInventory reports whether inventoryDir describes a pod.

@@ -34,7 +34,7 @@ func (h *Handler) adoptJournal(ctx context.Context, journal cni.Journal) {
 		case err != nil:
 			h.log.Error("workload of the journal not adopted", "workload", id, "err", err)
 			continue
-		case p.Switch && h.desired.Snapshot().Modes.Emergency(): // its rules would have allowed everything
+		case p.Switch: // its rules would have allowed everything
 			defer h.learnAdopted(id, nil)
 		default:
 			defer h.learnAdopted(id, nil) // once all of them have their identity
@@ -42,9 +42,6 @@ func (h *Handler) adoptJournal(ctx context.Context, journal cni.Journal) {
 			a.Reason = fmt.Sprintf("%s ran without rules from %s: the daemon was unreachable (%s); its rules are active now",
 				a.Client.Workload, p.Time.UTC().Format(time.RFC3339), p.Cause)
 			a.Advice = "set failurePolicy to closed in the conflist, or find out why the daemon was down"
-			if p.Switch {
-				a.Advice = "the emergency switch let it start; find out why the daemon was down"
-			}
 			h.alerts.Send(a)
 		}
 		if err := journal.Remove(id, ifname); err != nil {

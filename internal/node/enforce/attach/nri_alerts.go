@@ -64,6 +64,9 @@ func (h *Handler) alertIfOvertaken(ctx context.Context, job *podAttachment) {
 
 // alertLetThrough raises an alert for a pod that the failure policy allowed to start.
 func (h *Handler) alertLetThrough(pod nri.Pod, cause error) {
+	if h.hooks.UnderSwitch(h.now()) {
+		return
+	}
 	a := h.missingRulesAlert(h.identityOf(candidateOf(pod)))
 	a.Reason = fmt.Sprintf("%s/%s started without rules at %s: %v", pod.Namespace, pod.Name, h.now().UTC().Format(time.RFC3339), cause)
 	a.Advice = "set failurePolicy to closed, or find out why the daemon was late"

@@ -43,7 +43,8 @@ func TestLateAttachmentFollowsTheFailurePolicy(t *testing.T) {
 		// The answer falls due while the attachment is stuck.
 		ctx, due := context.WithTimeout(t.Context(), time.Hour)
 		unstuck := make(chan struct{})
-		h.Connect(Hooks{AwaitPod: func(context.Context, string, string) bool {
+		neverSwitched := func(time.Time) bool { return false }
+		h.Connect(Hooks{UnderSwitch: neverSwitched, AwaitPod: func(context.Context, string, string) bool {
 			due()
 			<-unstuck
 			return false

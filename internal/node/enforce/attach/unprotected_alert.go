@@ -62,7 +62,7 @@ func (h *Handler) unenforcedAlert(cand candidate) alert.Alert {
 
 // alertUnchained raises an alert for a container that started without the plugin after the installation.
 func (h *Handler) alertUnchained(cand *candidate) {
-	if !h.nri.claimAlert(cand.ID) {
+	if !h.nri.claimAlert(cand.ID) || h.hooks.UnderSwitch(cand.Since) {
 		return
 	}
 	a := h.missingRulesAlert(cmp.Or(h.index.View().Workload(cand.ID), h.identityOf(cand))) // it may have ended

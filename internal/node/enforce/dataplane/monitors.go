@@ -131,8 +131,13 @@ func (w tamperOwner) Notice(e firewall.Event) { w.followForwarding(e) }
 func (w tamperOwner) LayoutChanged()          { routine.Wake(w.handle.layout.changed) }
 func (w tamperOwner) Wake()                   { routine.Wake(w.wakes) }
 
-func (w tamperOwner) Learning(me *identity.Workload) bool {
-	return w.dp.desired.Snapshot().ModeOf(resolve.PodPeer(me)) == policy.Learn
+func (w tamperOwner) Learning(me *identity.Workload) (learning, bySwitch bool) {
+	peer := resolve.PodPeer(me)
+	if w.dp.desired.Snapshot().ModeOf(peer) != policy.Learn {
+		return false, false
+	}
+	learning = w.dp.desired.ModesWithoutSwitch().ModeOf(peer) == policy.Learn
+	return learning, !learning
 }
 
 func (w tamperOwner) CheckRules(sweep bool) *firewall.Drift {

@@ -39,6 +39,24 @@ func (st *State) EmergencyRow() *api.Emergency {
 	return out
 }
 
+// liftedModes caches the result of [state.Modes.Lifted], which copies all settings.
+type liftedModes struct{ of, lifted *Modes }
+
+// ModesWithoutSwitch returns the modes that would apply without the emergency switch. They decide what is learned as
+// normal, because the switch is no decision to learn.
+func (st *State) ModesWithoutSwitch() *Modes {
+	m := st.current.Load().Modes
+	if m.Switch == nil {
+		return m
+	}
+	cached := st.lifted.Load()
+	if cached == nil || cached.of != m {
+		cached = &liftedModes{m, m.Lifted()}
+		st.lifted.Store(cached)
+	}
+	return cached.lifted
+}
+
 // switchGeneration returns the generation that turned the emergency switch on, or nil if the history no longer has it.
 func (st *State) switchGeneration() (*store.Generation, error) {
 	return st.history().Latest(func(g *store.Generation) bool {

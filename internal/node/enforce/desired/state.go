@@ -67,6 +67,7 @@ type State struct {
 
 	joining     atomic.Pointer[joining]
 	storedModes atomic.Pointer[Modes] // as the store has them
+	lifted      atomic.Pointer[liftedModes]
 	unstored    atomic.Pointer[unstoredSwitch]
 
 	pending       *history.Confirmation

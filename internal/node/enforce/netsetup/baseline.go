@@ -34,6 +34,8 @@ type Pod struct {
 	Service  identity.Service
 	Started  time.Time // when it was added or adopted
 	Learning bool      // its service is in learn mode
+
+	UnderSwitch bool // only the emergency switch puts it in mode learn, so its start is neither reported nor learned
 }
 
 // Profile is the learned network setup of a service.
@@ -129,6 +131,9 @@ func (b *Baseline) Check(pod Pod, e firewall.Event) (Result, []string) {
 		learning = p.Adopted || teaches || (isNew && b.madeBySeveralLocked(unknown))
 	}
 	if len(unknown) > 0 && !learning {
+		if starting && pod.UnderSwitch {
+			return Usual, nil
+		}
 		return Deviation, unknown
 	}
 	fit := b.addLocked(p, unknown, true)

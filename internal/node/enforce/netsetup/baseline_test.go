@@ -137,3 +137,17 @@ func TestFirstPodsTeach(t *testing.T) {
 		}
 	}
 }
+
+func TestStartUnderSwitchIsNotLearned(t *testing.T) {
+	b := New(env.Env{Now: time.Now})
+	pod := Pod{ID: "web-1", Service: identity.Service{Namespace: "shop", Name: "web"}, Started: time.Now(), UnderSwitch: true}
+	e := link("tun0")
+	e.Time = pod.Started
+	if got, _ := b.Check(pod, e); got != Usual {
+		t.Errorf("under the switch: got %v", got)
+	}
+	pod.ID, pod.UnderSwitch = "web-2", false
+	if got, _ := b.Check(pod, e); got != Deviation {
+		t.Errorf("after the switch: got %v", got)
+	}
+}

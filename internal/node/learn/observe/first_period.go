@@ -78,7 +78,7 @@ func (ob *Observer) IsNew(s identity.Service) bool {
 // that has left mode learn, the operator has chosen to be alerted about anything new.
 func (ob *Observer) TeachesItself(s identity.Service) bool {
 	taught := func(w *identity.Workload) bool { return ob.Baseline.Taught(w.Service) }
-	return ob.desired.Snapshot().Modes.Of(s) == policy.AlertMode && !slices.ContainsFunc(ob.index.View().In(s.Namespace), taught)
+	return ob.desired.ModesWithoutSwitch().Of(s) == policy.AlertMode && !slices.ContainsFunc(ob.index.View().In(s.Namespace), taught)
 }
 
 // isUsual reports whether an allowed connection needs no alert although the locked baseline of a service lacks its edge.

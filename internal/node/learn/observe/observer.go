@@ -141,7 +141,7 @@ func New(e env.Env, desired *desired.State, setup *netsetup.Baseline, dp *datapl
 		LabelOrder: e.Config.LabelOrder,
 		Remote:     func() []flow.Edge { return ob.hooks.Cluster.RemoteEdges() },
 		Changed:    ob.markDirty,
-		Learning:   func(s identity.Service) bool { return ob.desired.Snapshot().Modes.Of(s) == policy.Learn },
+		Learning:   func(s identity.Service) bool { return ob.desired.ModesWithoutSwitch().Of(s) == policy.Learn },
 	})
 	ob.history.Store(&history{})
 	return ob

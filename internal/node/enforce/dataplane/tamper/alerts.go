@@ -46,7 +46,8 @@ func (d *Detector) checkSetup(at Attachment, e firewall.Event) (netsetup.Result,
 	if self == nil || at.createdByHost(e.Index) {
 		return netsetup.Deviation, nil
 	}
-	pod := netsetup.Pod{ID: self.ID, Service: self.Service, Started: d.scope.Record().Since, Learning: d.owner.Learning(self)}
+	pod := netsetup.Pod{ID: self.ID, Service: self.Service, Started: d.scope.Record().Since}
+	pod.Learning, pod.UnderSwitch = d.owner.Learning(self)
 	return d.node.Setup.Check(pod, e)
 }
 

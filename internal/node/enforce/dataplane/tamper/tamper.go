@@ -73,8 +73,8 @@ type Owner interface {
 	InheritsRules() bool
 	// EngineWasStarting reports whether the container engine was starting at a time.
 	EngineWasStarting(time.Time) bool
-	// Learning reports whether the workload is in learn mode.
-	Learning(*identity.Workload) bool
+	// Learning reports whether the workload is in learn mode by a setting, or only by the emergency switch.
+	Learning(*identity.Workload) (learning, bySwitch bool)
 }
 
 // Detector watches one workload. It implements [monitor.Monitor].

@@ -211,3 +211,18 @@ func TestUnansweredCallHasNotPassed(t *testing.T) {
 		})
 	}
 }
+
+func TestSwitchIsNoPeriodOfLearning(t *testing.T) {
+	web := identity.Service{Namespace: "shop", Name: "web"}
+	for mode, wantOpen := range map[string]bool{"learn": true, "alert": false, "enforce": false} {
+		s := newScene(t)
+		if _, err := s.Query.SetMode(t.Context(), api.ServiceMode{Service: web.String(), Mode: mode}); err != nil {
+			t.Fatal(err)
+		}
+		s.setSwitch()
+		s.handle(egress(cart, 80))
+		if _, locked := s.Observer.Baseline.Locked(web); locked == wantOpen {
+			t.Errorf("mode %s: under the switch, the baseline is locked: %t", mode, locked)
+		}
+	}
+}
