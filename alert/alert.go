@@ -35,13 +35,14 @@ const (
 	DaemonDown       Kind = "daemon-down"       // high; medium for a past downtime without a refused start or the emergency switch: the workloads of a node have had no daemon for a minute, or the daemon is back after that or after refused starts
 	Unprotected      Kind = "unprotected"       // high: a protected Compose project or service seems to run under another name, without its policies
 	Emergency        Kind = "emergency"         // high: a user turned on the emergency switch; the alert stays open until the switch is lifted
+	InvalidConfig    Kind = "invalid-config"    // high: the configuration is invalid, so the daemon runs with its last valid one; the alert stays open until it starts with a valid one
 )
 
 // Kinds lists all kinds.
 var Kinds = []Kind{
 	NewEdge, DeniedBy, PortScan, DNSTunnel, NewDestination, ProtocolMismatch, LateralMovement, Beaconing, Volume,
 	Spoof, RawSocket, Tamper, Shadow, Expired, Bound, Cluster, State, DeniedLookup, DaemonDown, Unprotected,
-	Emergency,
+	Emergency, InvalidConfig,
 }
 
 // Severity orders alerts.
@@ -134,7 +135,7 @@ type Details struct {
 	LastLetThrough  time.Time `json:"lastLetThrough,omitzero"`  // time of the last such event; verdict applies only to those
 
 	Cause     string     `json:"cause,omitempty"`     // denied: the change of policies or modes that cut these connections
-	Episode   string     `json:"episode,omitempty"`   // the connection that began it, after earlier alerts of the client had gone quiet; emergency: the use of the switch
+	Episode   string     `json:"episode,omitempty"`   // the connection that began it, after earlier alerts of the client had gone quiet; emergency, invalid-config: the occurrence of that state
 	Scan      string     `json:"scan,omitempty"`      // ID of the possible scan that it is part of; set if it began with a port where nothing listens
 	Sweep     bool       `json:"sweep,omitempty"`     // port-scan: many of the ports listen, and policy denies them
 	Changes   []string   `json:"changes,omitempty"`   // tamper: the changes that can be allowed for the service

@@ -30,6 +30,8 @@ type Daemon struct {
 	cfg  *config.Config
 	log  *slog.Logger
 	node *components.Node
+
+	started startConfig // zero unless Main has read the configuration
 }
 
 // New creates a daemon. It has no effect on the system before Run.
@@ -109,6 +111,10 @@ func (d *Daemon) work(ctx context.Context, socket *server.Server) error {
 	if err == nil {
 		d.log.Info("ready", "node", d.cfg.Node, "count", n.Dataplane.Count(), "took", time.Since(n.Health.StartTime()))
 		n.Health.SetUnready("") // without a reason, the daemon is ready
+		n.Outage.ReportConfig(d.started.invalid)
+		if err := d.started.keep(); err != nil {
+			d.log.Warn("the configuration is not kept as the last valid one", "err", err)
+		}
 		d.notify(systemd.SdNotifyReady)
 		background.Go(func() { heaplimit.ReleaseUnused(backgroundCtx) })
 		err = routine.Group(ctx, socket.Run, n.Host.Run, n.Desired.Run, n.Dataplane.Run, n.Attach.Run,

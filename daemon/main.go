@@ -6,7 +6,6 @@ import (
 	"flag"
 	"fmt"
 	"io"
-	"io/fs"
 	"log/slog"
 	"os"
 	"os/signal"
@@ -68,14 +67,24 @@ func Main(args []string, stdout, stderr io.Writer) int {
 		fmt.Fprintln(stdout, "bulkheadd", version.Release())
 		return 0
 	}
-	cfg, err := configOf(flags, *file, *level)
+	var cfg startConfig
+	var err error
+	if *check {
+		cfg.Config, err = configOf(flags, *file)
+	} else {
+		cfg, err = configFileOf(flags, *file).loadForStart()
+	}
+	if err == nil && *level != "" {
+		cfg.LogLevel = *level
+		_, err = config.ParseLevel(*level)
+	}
 	if err != nil {
 		fmt.Fprintln(stderr, err)
 		return 1
 	}
 	if *check {
 		fmt.Fprintln(stdout, "configuration is valid")
-		warnOfNodeCalls(&cfg, stderr)
+		warnOfNodeCalls(&cfg.Config, stderr)
 		return 0
 	}
 	if err := run(cfg, stderr); err != nil {
@@ -86,16 +95,17 @@ func Main(args []string, stdout, stderr io.Writer) int {
 }
 
 // run runs a daemon until SIGTERM or SIGINT.
-func run(c config.Config, stderr io.Writer) error {
-	l, _ := config.ParseLevel(c.LogLevel) // configOf has validated the level
+func run(c startConfig, stderr io.Writer) error {
+	l, _ := config.ParseLevel(c.LogLevel) // Main has validated the level
 	log := slog.New(slog.NewTextHandler(stderr, &slog.HandlerOptions{Level: l}))
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	uninstall.AwaitCleanup(c, ctx, log)
+	uninstall.AwaitCleanup(c.Config, ctx, log)
 	if ctx.Err() != nil {
 		return nil
 	}
-	d := New(c, log)
+	d := New(c.Config, log)
+	d.started = c
 	heaplimit.Start(ctx, func() int {
 		return d.node.Index.Count(identity.SourceKube) + d.node.Index.Count(identity.SourceGossip)
 	})
@@ -110,7 +120,7 @@ func mainRelease(args []string, stdout, stderr io.Writer) int {
 	if code, ended := parseFlags(flags, args, stderr); ended {
 		return code
 	}
-	cfg, err := configOf(flags, *file, "")
+	cfg, err := configOf(flags, *file)
 	if err == nil {
 		err = uninstall.Release(cfg, flags.Args(), stdout)
 	}
@@ -124,7 +134,7 @@ func mainTestSinks(args []string, stdout, stderr io.Writer) int {
 	if code, ended := onlyFlags(flags, args, stderr); ended {
 		return code
 	}
-	cfg, err := configOf(flags, *file, "")
+	cfg, err := configOf(flags, *file)
 	if err == nil {
 		err = delivery.Probe(context.Background(), &cfg, stdout)
 	}
@@ -163,22 +173,6 @@ func onlyFlags(flags *flag.FlagSet, args []string, stderr io.Writer) (code int, 
 	return code, ended
 }
 
-// configOf reads the configuration. A missing file is an error only if it was named with --config. level overrides
-// the configured log level unless it is empty.
-func configOf(flags *flag.FlagSet, file, level string) (config.Config, error) {
-	named := false
-	flags.Visit(func(f *flag.Flag) { named = named || f.Name == "config" })
-	cfg, err := config.Load(file)
-	if !named && errors.Is(err, fs.ErrNotExist) {
-		cfg, err = config.Parse(file, nil)
-	}
-	if err == nil && level != "" {
-		cfg.LogLevel = level
-		_, err = config.ParseLevel(level)
-	}
-	return cfg, err
-}
-
 // mainCleanup is "bulkheadd cleanup".
 func mainCleanup(args []string, stderr io.Writer) int {
 	flags := flag.NewFlagSet("bulkheadd cleanup", flag.ContinueOnError)
@@ -189,7 +183,7 @@ func mainCleanup(args []string, stderr io.Writer) int {
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	cfg, err := configOf(flags, *file, "")
+	cfg, err := configOf(flags, *file)
 	if err == nil {
 		err = uninstall.Cleanup(cfg, ctx, *secret, stderr)
 	}

@@ -107,7 +107,9 @@ func (s *alertmanagerSink) renewOrResolve(all []alert.Alert, now time.Time) (ren
 }
 
 // isStanding reports whether an alert describes a state instead of events. The daemon acknowledges it when the state ends.
-func isStanding(a *alert.Alert) bool { return a.Kind == alert.Emergency }
+func isStanding(a *alert.Alert) bool {
+	return a.Kind == alert.Emergency || a.Kind == alert.InvalidConfig
+}
 
 // silenced reports whether an alert is acknowledged or muted.
 func silenced(a *alert.Alert, now time.Time) bool {

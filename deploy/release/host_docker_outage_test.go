@@ -32,6 +32,13 @@ func TestHostDockerKeepsRunning(t *testing.T) {
 	e.sh("mv /usr/local/sbin/runc /root; docker restart after; ! bulkhead doctor; bulkhead-cni install; docker restart after")
 	e.allRun("the loss of the wrapper", "after")
 
+	e.sh("echo 'defaultMode: typo' >/etc/bulkhead/bulkheadd.yaml")
+	e.reboot()
+	e.startIfTriedTooEarly("sidecar")
+	e.allRun("a reboot with an invalid configuration", "before", "after", "gateway")
+	e.eventually("its alert", "grep 'invalid-config.*bulkheadd.yaml:1:' /var/log/bulkhead/alerts.jsonl")
+	e.sh("! bulkhead doctor >/root/doctor; grep '^fail *config' /root/doctor")
+
 	e.bootBroken()
 	e.sh("ctr run --rm --cpu-shares 0 --rootfs /root/image other /bin/true") // another user of runc
 	e.sh("rm /etc/bulkhead/bulkheadd.yaml")
@@ -119,11 +126,11 @@ func (e estate) allRun(when string, waited ...string) {
 	e.sh("bulkhead doctor")
 }
 
-// bootBroken reboots with a configuration that the daemon rejects, and waits until Docker has given up.
+// bootBroken reboots with a configuration that the daemon rejects and no valid one, and waits until Docker has given up.
 func (e estate) bootBroken() {
 	e.t.Helper()
 	first := e.first()
-	e.sh("echo 'defaultMode: typo' >/etc/bulkhead/bulkheadd.yaml; systemctl reboot")
+	e.sh(breakConfig + "; systemctl reboot")
 	e.await("Docker after the reboot", func() error {
 		if e.first() == first {
 			return errors.New("the init process is still the same")

@@ -89,6 +89,9 @@ func endOutages(w *workstation) {
 	w.awaitTraffic("outage", "api", "db", true)
 }
 
+// breakConfig keeps the daemon from starting.
+const breakConfig = "echo 'defaultMode: typo' >/etc/bulkhead/bulkheadd.yaml; rm -f /var/lib/bulkhead/last-valid-bulkheadd.yaml"
+
 // TestHostOutage follows the procedure on a host whose daemon is frozen, and whose daemon crashes at every start.
 func TestHostOutage(t *testing.T) {
 	t.Parallel()
@@ -103,7 +106,7 @@ func TestHostOutage(t *testing.T) {
 
 	for _, outage := range []struct{ begin, repair string }{
 		{"systemctl kill -s STOP bulkheadd", "systemctl kill -s CONT bulkheadd"},
-		{"echo 'defaultMode: typo' >/etc/bulkhead/bulkheadd.yaml; systemctl kill -s KILL bulkheadd", "rm /etc/bulkhead/bulkheadd.yaml"},
+		{breakConfig + "; systemctl kill -s KILL bulkheadd", "rm /etc/bulkhead/bulkheadd.yaml"},
 	} {
 		h.sh(outage.begin)
 		h.sh("! podman run --rm --name refused localhost/bb:1 true")

@@ -141,6 +141,8 @@ func (d *doctor) node(s api.NodeStatus) {
 	for _, w := range warnings {
 		if w.Text == s.Unchained {
 			d.report(checkFail, "cni", "see bulkhead-cni status, or the log of the container install", "%s", w.Text)
+		} else if w.Kind == api.WarningConfig {
+			d.report(checkFail, "config", "fix the file, then: bulkheadd --check-config && systemctl restart bulkheadd", "%s", w.Text)
 		} else if w.Kind != api.WarningInterface { // problems with interfaces are reported from s.Degraded instead
 			d.report(checkWarn, "protection", "", "%s", w.Text)
 		}

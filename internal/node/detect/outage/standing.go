@@ -3,11 +3,13 @@ package outage
 import (
 	"cmp"
 	"fmt"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/alert"
+	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 )
 
@@ -72,6 +74,25 @@ func (m *Monitor) checkSwitch(usedHere bool) {
 	a.Advice = "when the cause is fixed, lift it: " + command.Lift().String()
 	a.Details = &alert.Details{Episode: episode}
 	m.env.Alerts.Send(a)
+}
+
+// ReportConfig raises an alert and a warning if the daemon has started with its last valid configuration, because the
+// current one has the error invalid. It closes the alerts of earlier starts.
+func (m *Monitor) ReportConfig(invalid error) {
+	node := m.env.Config.Node
+	episode := fmt.Sprintf("start of %s at %s", node, m.env.Now().UTC().Format(time.RFC3339Nano))
+	m.closeOthers(alert.InvalidConfig, episode)
+	if invalid == nil {
+		return
+	}
+
+	a := m.newAlert(alert.InvalidConfig, alert.High)
+	a.Reason = fmt.Sprintf("the daemon of %s runs with its last valid configuration, because the current one is invalid: %s",
+		node, strings.ReplaceAll(invalid.Error(), "\n", "; "))
+	a.Advice = "fix the file, check it with bulkheadd --check-config, and restart bulkheadd"
+	a.Details = &alert.Details{Episode: episode}
+	m.env.Alerts.Send(a)
+	m.env.Health.SetWarning("config", api.Warning{Kind: api.WarningConfig, Text: a.Reason})
 }
 
 // closeOthers closes this node's open alerts of a kind, except that of the current episode. It reports whether any node has

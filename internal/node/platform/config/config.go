@@ -158,18 +158,23 @@ func (c *Config) fields() map[string]any {
 
 // Load reads a file over the defaults. It returns all errors, each as "file:line:column: key: cause".
 func Load(file string) (Config, error) {
-	info, err := os.Stat(file)
-	if err != nil {
-		return Config{}, err
-	}
-	if info.Size() > maxConfig {
-		return Config{}, fmt.Errorf("%s: %d bytes, limit %d", file, info.Size(), maxConfig)
-	}
-	data, err := os.ReadFile(file)
+	data, err := Read(file)
 	if err != nil {
 		return Config{}, err
 	}
 	return Parse(file, data)
+}
+
+// Read returns the text of a configuration file.
+func Read(file string) ([]byte, error) {
+	info, err := os.Stat(file)
+	if err != nil {
+		return nil, err
+	}
+	if info.Size() > maxConfig {
+		return nil, fmt.Errorf("%s: %d bytes, limit %d", file, info.Size(), maxConfig)
+	}
+	return os.ReadFile(file)
 }
 
 // Parse reads a configuration from data; name is for messages.
