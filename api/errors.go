@@ -87,19 +87,22 @@ func (e *DialError) Unwrap() error { return e.Err }
 
 func (e *DialError) advice() string {
 	if reason := e.Unsupported(); reason != "" {
-		return "bulkheadd does not start because " + reason
+		return "bulkheadd does not start because " + reason + switchAdvice
 	}
 	switch {
 	case errors.Is(e.Err, os.ErrPermission):
 		return "you have neither the viewer nor the operator role; " +
 			"run as root, or join the viewerGroup or group set in bulkheadd.yaml"
 	case os.Getenv("KUBERNETES_SERVICE_HOST") != "": // in the daemon's own container
-		return "it is starting or stopping; see its log: kubectl logs"
+		return "it is starting or stopping; see its log: kubectl logs" + switchAdvice
 	case e.Socket == DefaultSocket:
-		return "start it with: systemctl start bulkheadd"
+		return "start it with: systemctl start bulkheadd" + switchAdvice
 	}
-	return "start the bulkheadd that is configured with this socket"
+	return "start the bulkheadd that is configured with this socket" + switchAdvice
 }
+
+// switchAdvice ends the messages about a missing daemon.
+const switchAdvice = "; to allow all traffic and let containers start, use the emergency switch: bulkhead mode --all learn"
 
 // dialError extracts the errno of a failed dial from a transport error. It returns nil for other errors.
 func dialError(socket string, err error) *DialError {

@@ -57,12 +57,20 @@ func unavailableSentence(err error, timeout time.Duration) string {
 func addError(err error, c *Config, pod bool) *types.Error {
 	e := daemonError("ADD", err, c)
 	var dial *api.DialError
-	if pod && errors.As(err, &dial) {
+	switch {
+	case pod && errors.As(err, &dial):
 		e.Details = fmt.Sprintf("dial %s: %v; see why its pod does not run on this node: "+
-			"kubectl get pod -A -o wide -l app.kubernetes.io/name=bulkhead. "+
-			"If Bulkhead was removed, run on the node: bulkhead-cni uninstall", dial.Socket, dial.Err)
+			"kubectl get pod -A -o wide -l app.kubernetes.io/name=bulkhead%s. "+
+			"If Bulkhead was removed, run on the node: bulkhead-cni uninstall", dial.Socket, dial.Err, switchAdvice("kubectl bulkhead"))
+	case pod && isUnavailable(err):
+		e.Details = err.Error() + switchAdvice("kubectl bulkhead")
 	}
 	return e
+}
+
+// switchAdvice ends the details of an error about an unavailable daemon. program is the user's command-line tool.
+func switchAdvice(program string) string {
+	return "; to allow all traffic and let containers start, use the emergency switch: " + program + " mode --all learn"
 }
 
 // daemonError maps an error of the daemon or of the connection to a code of the specification.
@@ -72,7 +80,11 @@ func daemonError(command string, err error, c *Config) *types.Error {
 		if command == "STATUS" {
 			code = codeUnavailable
 		}
-		return fail(code, err, "%s: %s", unavailableSentence(err, c.Timeout), consequence[command])
+		e := fail(code, err, "%s: %s", unavailableSentence(err, c.Timeout), consequence[command])
+		if !errors.As(err, new(*api.DialError)) { // which names the switch itself
+			e.Details += switchAdvice("bulkhead")
+		}
+		return e
 	}
 	var e *api.Error
 	errors.As(err, &e) // always succeeds, because isUnavailable covers all other errors

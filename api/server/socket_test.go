@@ -156,10 +156,11 @@ func TestConnectBeforeRun(t *testing.T) {
 }
 
 func TestDialErrors(t *testing.T) {
+	const switchAdvice = "; to allow all traffic and let containers start, use the emergency switch: bulkhead mode --all learn"
 	dir := t.TempDir()
 	for socket, want := range map[string]string{
-		dir + "/none.sock": "dial " + dir + "/none.sock: no such file or directory; start the bulkheadd that is configured with this socket",
-		dir:                "dial " + dir + ": connection refused; start the bulkheadd that is configured with this socket",
+		dir + "/none.sock": "dial " + dir + "/none.sock: no such file or directory; start the bulkheadd that is configured with this socket" + switchAdvice,
+		dir:                "dial " + dir + ": connection refused; start the bulkheadd that is configured with this socket" + switchAdvice,
 	} {
 		_, err := api.NewClient(socket).Status(context.Background())
 		if err == nil || err.Error() != want {
@@ -168,11 +169,11 @@ func TestDialErrors(t *testing.T) {
 	}
 	t.Setenv("KUBERNETES_SERVICE_HOST", "")
 	e := &api.DialError{Socket: api.DefaultSocket, Err: syscall.ECONNREFUSED}
-	if want := "dial /run/bulkhead/api.sock: connection refused; start it with: systemctl start bulkheadd"; e.Error() != want {
+	if want := "dial /run/bulkhead/api.sock: connection refused; start it with: systemctl start bulkheadd" + switchAdvice; e.Error() != want {
 		t.Errorf("got %s, want %s", e, want)
 	}
 	t.Setenv("KUBERNETES_SERVICE_HOST", "10.96.0.1")
-	if want := "dial /run/bulkhead/api.sock: connection refused; it is starting or stopping; see its log: kubectl logs"; e.Error() != want {
+	if want := "dial /run/bulkhead/api.sock: connection refused; it is starting or stopping; see its log: kubectl logs" + switchAdvice; e.Error() != want {
 		t.Errorf("got %s, want %s", e, want)
 	}
 }

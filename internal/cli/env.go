@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -25,6 +26,8 @@ const labFolder = "/run/bulkhead-lab"
 
 // Env is the state of one invocation: its standard streams and the values of the shared flags.
 type Env struct {
+	frozenWarning sync.Once // see [watchedTransport]
+
 	In          io.Reader
 	Out, Err    io.Writer
 	Color       bool // Out is a terminal and NO_COLOR is not set
@@ -119,9 +122,9 @@ func (env *Env) RawClient() *api.Client {
 	env.directories.usesDaemon.Store(true)
 	var c *api.Client
 	if env.Backend != nil {
-		c = api.NewClientWithTransport("the cluster", env.Backend)
+		c = api.NewClientWithTransport("the cluster", env.watched(env.Backend, "kubectl bulkhead"))
 	} else {
-		c = api.NewClient(env.SocketPath())
+		c = api.NewClientWithTransport(env.SocketPath(), env.watched(socketTransport(env.SocketPath()), "bulkhead"))
 	}
 	c.During(env.doingRequest)
 	return c

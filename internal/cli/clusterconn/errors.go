@@ -46,3 +46,6 @@ func (c *Client) explain(ctx context.Context, err error) error {
 	}
 	return api.Errorf(api.Internal, "the Kubernetes API server at %s: %v", conn.config.Host, status)
 }
+
+// switchAdvice ends the messages about a missing daemon.
+const switchAdvice = "; to allow all traffic and let pods start, use the emergency switch: kubectl bulkhead mode --all learn"

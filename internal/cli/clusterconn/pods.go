@@ -59,7 +59,7 @@ func (c *Client) daemonPods(ctx context.Context, node string) ([]corev1.Pod, err
 	}
 	pods = slices.DeleteFunc(pods, func(p corev1.Pod) bool { return !running(&p) })
 	if len(pods) == 0 {
-		return nil, api.Errorf(api.NotReady, "no Bulkhead daemon is running; see: kubectl -n %s get pods", namespace)
+		return nil, api.Errorf(api.NotReady, "no Bulkhead daemon is running; see: kubectl -n %s get pods"+switchAdvice, namespace)
 	}
 	return pods, nil
 }

@@ -123,7 +123,7 @@ func (c *Client) openTunnel(ctx context.Context, pod *corev1.Pod, pluginVersion 
 	line, err := t.reader.ReadSlice('\n')
 	timedOut := !stop() // the tunnel has already been closed
 	if timedOut {
-		return nil, api.Errorf(api.NotReady, "the daemon on node %s did not answer within %v; see: kubectl describe node %[1]s",
+		return nil, api.Errorf(api.NotReady, "the daemon on node %s did not answer within %v; see: kubectl describe node %[1]s"+switchAdvice,
 			pod.Spec.NodeName, tunnelTimeout)
 	}
 	var hello greeting

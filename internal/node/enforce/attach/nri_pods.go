@@ -114,7 +114,11 @@ func (p *nriPods) Admit(ctx context.Context, pod nri.Pod) error {
 		}
 		p.work.Go(func() { h.log.Warn(event, "workload", name, "err", err) })
 		noteStart(err)
-		return fmt.Errorf("bulkheadd: pod %s would start without its rules: %w; try again later", name, err)
+		remedy := "try again later"
+		if api.HasCode(err, api.NotReady) {
+			remedy += ", or allow all traffic with the emergency switch: kubectl bulkhead mode --all learn"
+		}
+		return fmt.Errorf("bulkheadd: pod %s would start without its rules: %w; %s", name, err, remedy)
 	}
 	if !job.alerted.Swap(true) {
 		p.work.Go(func() { h.alertLetThrough(pod, err) })
