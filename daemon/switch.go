@@ -12,6 +12,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/bulkhead-firewall/bulkhead/internal/files/downtime"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/uninstall"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/auditing"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/config"
@@ -36,9 +37,13 @@ func mainSwitch(args []string, stdout, stderr io.Writer) int {
 	if *socket != "" && *socket != cfg.Socket { // the configuration describes another daemon
 		cfg = config.Config{Socket: *socket}
 	}
-	out, err := uninstall.Switch{Config: cfg, Who: cmp.Or(*who, auditing.OwnUser()), Lift: *lift}.Run(context.Background())
+	sw := uninstall.Switch{Config: cfg, Who: cmp.Or(*who, auditing.OwnUser()), Lift: *lift, Progress: stderr}
+	out, err := sw.Run(context.Background())
 	if err == nil {
 		err = json.NewEncoder(stdout).Encode(out)
+	}
+	if err == nil && len(out.NotStarted) > 0 {
+		return downtime.ExitNotStarted
 	}
 	return exitCode(flags, err, stderr)
 }

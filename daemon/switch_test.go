@@ -304,3 +304,15 @@ func TestSwitchAlertStaysOpenUntilTheLift(t *testing.T) {
 		return err
 	})
 }
+
+func TestSwitchFailsIfContainersStayStopped(t *testing.T) {
+	t.Parallel()
+	n := newNode(t)
+	n.start("docker: " + filepath.Join(n.dir, "no-docker.sock")).kill()
+	notes := string(n.files()) + ".refused"
+	n.must(os.Mkdir(notes, 0o700))
+	n.must(os.WriteFile(filepath.Join(notes, "0123456789abcdef"), nil, 0o600))
+	if out, err := n.useSwitch(); err == nil || !strings.Contains(out, `"notStarted":["0123456789ab"]`) || !n.files().SwitchIsOn() {
+		t.Errorf("got %v: %s; want the switch on, and a failure that names the container", err, out)
+	}
+}

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/cni"
 )
@@ -109,24 +108,5 @@ func (in Installer) startRefused(ctx context.Context) {
 	if in.Daemon == nil || in.DryRun {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, refusedWait)
-	defer cancel()
-	lastMessage := "" // an error that repeats is printed once
-	for hasRefused(in.Socket) && ctx.Err() == nil {
-		started, err := StartRefused(ctx, defaultSocket, in.Socket)
-		for _, name := range started {
-			fmt.Fprintf(in.Out, "started the container %s, whose restart Bulkhead had refused\n", name)
-		}
-		if err != nil && err.Error() != lastMessage {
-			lastMessage = err.Error()
-			fmt.Fprintln(in.Out, lastMessage)
-		}
-		time.Sleep(200 * time.Millisecond)
-	}
-	if ctx.Err() != nil {
-		fmt.Fprintln(in.Out, "some containers whose restart Bulkhead had refused may not run; see: docker ps -a")
-	}
+	StartAllRefused(ctx, defaultSocket, in.Socket, in.Out)
 }
-
-// refusedWait limits the time in which the installer starts refused containers.
-const refusedWait = 2 * time.Minute

@@ -4,11 +4,19 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
+	"maps"
 	"net/http"
 	"net/url"
 	"os"
 	"path/filepath"
+	"slices"
+	"sync"
 	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/text/count"
 )
 
 // Docker does not repeat a start that failed, whatever the restart policy. The wrapper therefore leaves a note for each
@@ -16,8 +24,16 @@ import (
 // by the container's ID, so that the script can write it too. Its modification time is that of the last refusal. While
 // bulkheadd is down, a container that is in Docker's restart loop also stays in it; see [ErrRestartLater].
 
-// backoffWait is how long after a refusal Docker's restart loop is left to itself. Its delay grows to a minute.
-const backoffWait = 10 * time.Second
+const (
+	// backoffWait is how long after a refusal Docker's restart loop is left to itself. Its delay grows to a minute.
+	backoffWait = 10 * time.Second
+	// stallWait is how long the starts may make no progress. It covers a start that outlasts its request.
+	stallWait = 2 * requestWait
+	// passPause separates the passes over the notes.
+	passPause = 200 * time.Millisecond
+	// maxConcurrentStarts limits the containers that start at a time.
+	maxConcurrentStarts = 8
+)
 
 // refusedDir returns the directory of the notes, which lies beside the daemon's socket.
 func refusedDir(socket string) string { return socket + ".refused" }
@@ -30,33 +46,65 @@ func noteRefused(socket, id string) error {
 	return os.WriteFile(filepath.Join(dir, id), nil, 0o600)
 }
 
-func hasRefused(socket string) bool {
-	notes, _ := os.ReadDir(refusedDir(socket)) // it exists only after a refusal
-	return len(notes) > 0
+// notes returns the IDs of the containers that have a note.
+func notes(socket string) (ids []string) {
+	files, _ := os.ReadDir(refusedDir(socket)) // it exists only after a refusal
+	for _, file := range files {
+		ids = append(ids, file.Name())
+	}
+	return ids
 }
 
-// StartRefused starts the refused containers whose restart policy is in effect, and returns their names. socket is that of
-// bulkheadd. Call it again later: it keeps the note of a container whose fate is still open.
-func StartRefused(ctx context.Context, dockerSocket, socket string) (started []string, err error) {
-	notes, _ := os.ReadDir(refusedDir(socket)) // it exists only after a refusal
-	if len(notes) == 0 {
-		return nil, nil
+// StartRefused starts the refused containers whose restart policy is in effect, and calls started with the name of each.
+// socket is that of bulkheadd. Call it again later: it keeps the note of a container whose fate is still open.
+func StartRefused(ctx context.Context, dockerSocket, socket string, started func(name string)) error {
+	r := newRestarter(dockerSocket, socket, started)
+	if err := r.pass(ctx); err != nil {
+		return err
 	}
-	active, err := queryInfo(ctx, dockerSocket)
-	if err != nil {
-		return nil, err
+	var errs []error
+	for name, reason := range r.failed {
+		errs = append(errs, fmt.Errorf("start the container %s: %s", name, reason))
 	}
-	r := restarter{socket: dockerSocket}
-	for _, note := range notes {
-		file := filepath.Join(refusedDir(socket), note.Name())
-		refusedAt := modified(file)
-		done := r.resume(ctx, filepath.Join(active.DockerRootDir, "containers", note.Name()), refusedAt)
-		refusedAgain := !modified(file).Equal(refusedAt)
-		if done && !refusedAgain {
-			r.errs = append(r.errs, remove(file))
+	return errors.Join(errs...)
+}
+
+// StartAllRefused takes the place of bulkheadd once containers can start without it. It repeats [StartRefused] as long as
+// that makes progress, which it prints. It returns the names of the containers that did not start, sorted.
+func StartAllRefused(ctx context.Context, dockerSocket, socket string, out io.Writer) (notStarted []string) {
+	waiting := notes(socket)
+	if len(waiting) == 0 {
+		return nil
+	}
+	fmt.Fprintf(out, "starting %s that Bulkhead had refused\n", count.Of(len(waiting), "container", "containers"))
+	r := newRestarter(dockerSocket, socket, func(name string) {
+		fmt.Fprintf(out, "started the container %s, whose restart Bulkhead had refused\n", name)
+	})
+
+	for lastProgress := time.Now(); len(waiting) > 0 && time.Since(lastProgress) < stallWait; time.Sleep(passPause) {
+		err := r.pass(ctx)
+		before := len(waiting)
+		if waiting = notes(socket); len(waiting) < before {
+			lastProgress = time.Now()
+		}
+		if err != nil {
+			fmt.Fprintln(out, err)
+			break
 		}
 	}
-	return r.started, errors.Join(r.errs...)
+
+	for _, id := range waiting {
+		name := id[:min(len(id), 12)]
+		if c, err := readContainer(r.dir(id)); err == nil {
+			name = c.name()
+		}
+		r.failed[name] = "Docker has not started it"
+	}
+	notStarted = slices.Sorted(maps.Keys(r.failed))
+	for _, name := range notStarted {
+		fmt.Fprintf(out, "the container %s did not start: %s\n", name, r.failed[name])
+	}
+	return notStarted
 }
 
 // modified returns the modification time of a file, or zero if it is missing.
@@ -70,9 +118,56 @@ func modified(file string) time.Time {
 
 // restarter starts containers through Docker's API, and collects the results.
 type restarter struct {
-	socket  string
-	started []string
-	errs    []error
+	dockerSocket, socket string
+	dataRoot             string // set by pass
+
+	mu      sync.Mutex
+	started func(name string)
+	failed  map[string]string // by name, why the last attempt failed
+}
+
+func newRestarter(dockerSocket, socket string, started func(name string)) *restarter {
+	return &restarter{dockerSocket: dockerSocket, socket: socket, started: started, failed: map[string]string{}}
+}
+
+func (r *restarter) dir(id string) string { return filepath.Join(r.dataRoot, "containers", id) }
+
+// pass tries the containers that have a note, concurrently.
+func (r *restarter) pass(ctx context.Context) error {
+	ids := notes(r.socket)
+	if len(ids) == 0 {
+		return nil
+	}
+	active, err := queryInfo(ctx, r.dockerSocket)
+	if err != nil {
+		return err
+	}
+	r.dataRoot = active.DockerRootDir
+	refused := map[string]container{}
+	for _, id := range ids {
+		if c, err := readContainer(r.dir(id)); err == nil {
+			refused[id] = c
+		}
+	}
+	all := slices.Collect(maps.Values(refused))
+
+	var starts errgroup.Group
+	starts.SetLimit(maxConcurrentStarts)
+	for _, id := range ids {
+		if slices.ContainsFunc(all, refused[id].needs) {
+			continue // it starts after the one that it needs
+		}
+		starts.Go(func() error {
+			file := filepath.Join(refusedDir(r.socket), id)
+			refusedAt := modified(file)
+			done := r.resume(ctx, r.dir(id), refusedAt)
+			if refusedAgain := !modified(file).Equal(refusedAt); !done || refusedAgain {
+				return nil
+			}
+			return remove(file)
+		})
+	}
+	return starts.Wait()
 }
 
 // resume starts a refused container, and then those that could not start without it. It returns false if that has to be
@@ -100,9 +195,10 @@ func (r *restarter) resume(ctx context.Context, dir string, refusedAt time.Time)
 	if c.State.Restarting && action == "/start" { // it entered the restart loop meanwhile
 		return false
 	}
-	dataRoot := filepath.Dir(filepath.Dir(dir))
-	all, err := readContainers(dataRoot)
-	r.errs = append(r.errs, err)
+	all, err := readContainers(r.dataRoot)
+	if err != nil {
+		r.fail("dependent of "+c.name(), err.Error())
+	}
 	done = true
 	for _, other := range all {
 		failedToStart := !other.State.Running && other.State.Error != ""
@@ -116,17 +212,27 @@ func (r *restarter) resume(ctx context.Context, dir string, refusedAt time.Time)
 
 // post starts or restarts a container, and reports whether dockerd responded.
 func (r *restarter) post(ctx context.Context, c container, action string) bool {
-	resp, err := request(ctx, r.socket, http.MethodPost, "/containers/"+url.PathEscape(c.ID)+action)
+	resp, err := request(ctx, r.dockerSocket, http.MethodPost, "/containers/"+url.PathEscape(c.ID)+action)
 	if err != nil {
 		return false
 	}
 	defer resp.Body.Close()
 	switch resp.StatusCode {
-	case http.StatusNoContent:
-		r.started = append(r.started, c.name())
-	case http.StatusNotModified, http.StatusNotFound: // it runs already, or was removed
+	case http.StatusNoContent, http.StatusNotModified, http.StatusNotFound: // it has started, runs already, or was removed
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		delete(r.failed, c.name())
+		if resp.StatusCode == http.StatusNoContent {
+			r.started(c.name())
+		}
 	default:
-		r.errs = append(r.errs, fmt.Errorf("start the container %s: %s; docker inspect shows the reason", c.name(), resp.Status))
+		r.fail(c.name(), resp.Status+"; docker inspect shows the reason")
 	}
 	return true
+}
+
+func (r *restarter) fail(name, reason string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.failed[name] = reason
 }

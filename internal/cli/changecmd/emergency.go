@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -53,6 +54,9 @@ func (a *app) emergencySwitch(cmd *cobra.Command) error {
 	if err == nil {
 		err = a.checkSwitched(mode.Nodes, direct, answered)
 	}
+	if err == nil {
+		err = checkStarted(direct)
+	}
 	if err != nil || !answered {
 		return err
 	}
@@ -98,6 +102,17 @@ func (a *app) checkSwitched(nodes []api.NodeForce, direct []directResult, answer
 		remedy = nodes[i].Error + "; " + remedy
 	}
 	return cli.Refused(missedText, cli.NodeNames(missed), remedy)
+}
+
+// checkStarted returns an error if refused containers still do not run.
+func checkStarted(direct []directResult) error {
+	for _, d := range direct {
+		if len(d.NotStarted) > 0 {
+			return cli.Refused("the emergency switch is on, but these containers did not start: %s; see: docker ps -a",
+				quote.Text(strings.Join(d.NotStarted, ", ")))
+		}
+	}
+	return nil
 }
 
 // liftSwitch turns the emergency switch off.

@@ -1,7 +1,6 @@
 package changecmd
 
 import (
-	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -11,7 +10,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -127,12 +125,14 @@ func (a *app) switchHere(ctx context.Context, flags ...string) directResult {
 			program = sibling
 		}
 	}
-	var stderr bytes.Buffer
 	cmd := exec.CommandContext(ctx, program, append([]string{"switch", "--socket", a.SocketPath()}, flags...)...)
-	cmd.Stderr = &stderr
+	cmd.Stderr = a.Err // its progress, or the cause of its failure
 	output, err := cmd.Output()
-	if err != nil && stderr.Len() > 0 {
-		err = errors.New(strings.TrimSpace(stderr.String()))
+	if exit := new(exec.ExitError); errors.As(err, &exit) {
+		err = fmt.Errorf("bulkheadd switch: %w", err)
+		if exit.ExitCode() == downtime.ExitNotStarted {
+			err = nil // the outcome names the containers
+		}
 	}
 	return decodeOutcome("", output, err)
 }

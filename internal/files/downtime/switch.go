@@ -25,7 +25,12 @@ type Outcome struct {
 	ByDaemon  bool   `json:"byDaemon,omitempty"`  // the daemon answered after all
 	Unused    bool   `json:"unused,omitempty"`    // there was nothing to change
 	Clustered bool   `json:"clustered,omitempty"` // the node has peers, which only a daemon can notify
+
+	NotStarted []string `json:"notStarted,omitempty"` // refused containers that still do not run
 }
+
+// ExitNotStarted is the exit code of "bulkheadd switch" if the switch is on, but its Outcome has NotStarted.
+const ExitNotStarted = 3
 
 // PutRequest leaves a request for the next daemon. A daemon that is still running restarts when it finds it.
 func (f Files) PutRequest(r Request) error {

@@ -117,10 +117,9 @@ func (h *Handler) routineRefused(ctx context.Context) error {
 		if !h.docker.isConnected() || h.dataplane.Ready() != nil {
 			return
 		}
-		started, err := docker.StartRefused(ctx, h.cfg.Docker, h.cfg.Socket)
-		for _, name := range started {
+		err := docker.StartRefused(ctx, h.cfg.Docker, h.cfg.Socket, func(name string) {
 			h.log.Info("container started", "workload", name, "reason", "its restart had been refused")
-		}
+		})
 		if err != nil {
 			h.log.Error("refused container not started", "err", err)
 			routine.Sleep(ctx, refusedPause)

@@ -33,8 +33,6 @@ const (
 	applyWait = 8 * time.Second
 	// killWait limits the wait for the end of a frozen daemon.
 	killWait = 2 * time.Second
-	// restartWait limits the starts of the containers that Docker has given up.
-	restartWait = 30 * time.Second
 )
 
 // Switch turns the emergency switch of one node on or off, whether or not its daemon works. Without a daemon, it removes
@@ -45,6 +43,8 @@ type Switch struct {
 	Config config.Config // its Socket selects the daemon; the rest counts only if that has left no settings
 	Who    string
 	Lift   bool
+
+	Progress io.Writer // receives a line for each container that Docker had given up
 }
 
 // Run changes the switch. A refusal of the daemon is final.
@@ -80,9 +80,7 @@ func (s Switch) Run(ctx context.Context) (downtime.Outcome, error) {
 	}
 	out.Workloads, err = s.open(settings, downtime.Request{On: order})
 	if settings.Docker != "" {
-		ctx, cancel := context.WithTimeout(ctx, restartWait)
-		defer cancel()
-		_, _ = docker.StartRefused(ctx, settings.Docker, s.Config.Socket) // the user can start the others now
+		out.NotStarted = docker.StartAllRefused(ctx, settings.Docker, s.Config.Socket, s.Progress)
 	}
 	return out, err
 }
