@@ -17,6 +17,7 @@ type NodeStatus struct {
 	Unchained           string        `json:"unchained,omitempty"`
 	Attachment          string        `json:"attachment,omitempty"`
 	AttachmentReason    string        `json:"attachmentReason,omitempty"`
+	WithoutDaemon       string        `json:"withoutDaemon,omitempty"`
 	Unprotected         []Unprotected `json:"unprotected,omitempty"`
 	Degraded            []Workload    `json:"degraded,omitempty"`
 	ClockUnsynchronized bool          `json:"clockUnsynchronized,omitempty"`
@@ -41,6 +42,7 @@ func (s Status) OfNode() NodeStatus {
 		Unchained:           s.Unchained,
 		Attachment:          s.Attachment,
 		AttachmentReason:    s.AttachmentReason,
+		WithoutDaemon:       s.WithoutDaemon,
 		Unprotected:         s.Unprotected,
 		Degraded:            s.Degraded,
 		ClockUnsynchronized: s.ClockUnsynchronized,

@@ -46,6 +46,8 @@ type Status struct {
 	AttachmentReason string `json:"attachmentReason,omitempty"` // with nri: why the plugin is not chained
 	NRI              bool   `json:"nri,omitempty"`              // the daemon is registered with the runtime's NRI, whether or not pods need that
 
+	WithoutDaemon string `json:"withoutDaemon,omitempty"` // what new containers do if the daemon goes down now: start or wait; empty if that is not known
+
 	Time                time.Time      `json:"time,omitzero"`                 // by the clock of the node
 	Protection          map[string]int `json:"protection,omitempty"`          // running workloads by Protection.Status
 	Emergency           *Emergency     `json:"emergency,omitempty"`           // nil: the emergency switch is off

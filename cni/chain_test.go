@@ -369,6 +369,25 @@ func TestChainUnderSwitch(t *testing.T) {
 	}
 }
 
+// TestChainAuto checks that the failure policy auto is open exactly during a grace period, and that closed outranks its key.
+func TestChainAuto(t *testing.T) {
+	for settings, auto := range map[string]bool{"": true, `, "failurePolicy": "auto"`: true, `, "failurePolicy": "closed"`: false} {
+		stateDir := t.TempDir()
+		c := newChain(t, "1.1.0", fmt.Sprintf(`, "cni.dev/bulkhead-auto": %q%s`, stateDir, settings))
+		files := downtime.Files(c.daemon.socket)
+		c.daemon.answer = refuse(api.NotReady, "starting")
+		c.daemon.start(t)
+		for i, on := range []bool{false, true, false} {
+			if err := errors.Join(files.PutSettings(downtime.Settings{}), files.SetGrace(stateDir, on)); err != nil {
+				t.Fatal(err)
+			}
+			if _, err := c.add(pod(fmt.Sprint("web-", i), newPod(t))); (err == nil) != (on && auto) {
+				t.Errorf("settings %q, grace %t: %v", settings, on, err)
+			}
+		}
+	}
+}
+
 // TestChainPendingDir checks that the daemon finds a journal in a custom pendingDir.
 func TestChainPendingDir(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "journal")

@@ -2,6 +2,7 @@ package cni
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -14,6 +15,7 @@ import (
 	"github.com/containernetworking/cni/pkg/types"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/files/downtime"
 )
 
 const (
@@ -30,16 +32,21 @@ const (
 //	  "socket": "/run/bulkhead/api.sock",   the daemon's socket
 //	  "failurePolicy": "closed",            closed: ADD fails without the daemon, and the runtime retries
 //	                                        open: ADD succeeds and is journaled for the daemon to adopt
+//	                                        auto: open while the daemon has confirmed that nothing is enforced, else closed
 //	  "timeout": "10s",                     for one call to the daemon; a Go duration up to 5m
 //	  "pendingDir": "/run/bulkhead/pending",  the journal of failurePolicy open; default: beside the socket
 //	  "capabilities": { "io.kubernetes.cri.pod-annotations": true, "dns": true } }
+//
+// Earlier releases reject the value auto, so the installer writes "cni.dev/bulkhead-auto": STATE-DIRECTORY instead of
+// failurePolicy. They ignore that key, and so fall back to closed after a rollback.
 //
 // Unknown keys are errors, because a misspelled key would otherwise silently select the default.
 type Config struct {
 	Version    string // CNI version of the request, which the result must also use
 	Network    string
 	Socket     string
-	Open       bool // failurePolicy is "open"
+	Open       bool   // failurePolicy is "open"
+	GraceDir   string // if failurePolicy is "auto", the daemon's state directory
 	Timeout    time.Duration
 	PendingDir string
 
@@ -78,6 +85,7 @@ func ParseConfig(stdin []byte) (*Config, *types.Error) {
 	p.str("cniVersion", &c.Version)
 	p.str("name", &c.Network)
 	p.set("socket", c.SetSocket)
+	p.str("cni.dev/bulkhead-auto", &c.GraceDir)
 	p.set("failurePolicy", c.SetFailurePolicy)
 	p.set("timeout", c.SetTimeout)
 	p.pendingDir(c)
@@ -150,11 +158,16 @@ func (c *Config) SetSocket(s string) error {
 	return nil
 }
 
-// SetFailurePolicy accepts "closed" or "open".
+// SetFailurePolicy accepts "auto", "closed" or "open".
 func (c *Config) SetFailurePolicy(s string) error {
 	c.Open = s == "open"
+	if s == "auto" {
+		c.GraceDir = cmp.Or(c.GraceDir, downtime.DefaultStateDir)
+		return nil
+	}
+	c.GraceDir = ""
 	if s != "open" && s != "closed" {
-		return fmt.Errorf("%q: want closed or open", s)
+		return fmt.Errorf("%q: want auto, closed or open", s)
 	}
 	return nil
 }

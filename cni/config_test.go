@@ -66,8 +66,8 @@ func TestBadConfig(t *testing.T) {
 	for in, want := range map[string]string{
 		`"socket":"api.sock"`:      `socket "api.sock": want an absolute path`,
 		`"socket":5`:               `socket 5: want a string`,
-		`"failurePolicy":"ignore"`: `failurePolicy "ignore": want closed or open`,
-		`"failurePolicy":"Open"`:   `failurePolicy "Open": want closed or open`,
+		`"failurePolicy":"ignore"`: `failurePolicy "ignore": want auto, closed or open`,
+		`"failurePolicy":"Open"`:   `failurePolicy "Open": want auto, closed or open`,
 		`"timeout":"10"`:           `timeout "10": want a duration such as "10s"`,
 		`"timeout":10`:             `timeout 10: want a string`,
 		`"timeout":"0s"`:           `timeout "0s": out of range, more than 0 and at most 5m0s`,
@@ -79,7 +79,7 @@ func TestBadConfig(t *testing.T) {
 		`"args":{"cni":{"labels":[{"value":"x"}]}}`:                 `args.cni.labels: a label without a key`,
 		`"cni.dev/valid-attachments":{}`:                            `cni.dev/valid-attachments: a JSON object is not valid here`,
 		`"cni.dev/valid-attachments":[{"ifname":"eth0"}]`:           `cni.dev/valid-attachments[0]: containerID and ifname are both required`,
-		`"timeout":"x","zzz":1,"aaa":2,"failurePolicy":"half-open"`: `failurePolicy "half-open": want closed or open; timeout "x": want a duration such as "10s"; "aaa": unknown key; valid keys are socket, failurePolicy, timeout, pendingDir; "zzz": unknown key; valid keys are socket, failurePolicy, timeout, pendingDir`,
+		`"timeout":"x","zzz":1,"aaa":2,"failurePolicy":"half-open"`: `failurePolicy "half-open": want auto, closed or open; timeout "x": want a duration such as "10s"; "aaa": unknown key; valid keys are socket, failurePolicy, timeout, pendingDir; "zzz": unknown key; valid keys are socket, failurePolicy, timeout, pendingDir`,
 	} {
 		c, err := ParseConfig([]byte("{" + defaults + "," + in + "}"))
 		if want = `network "pods": ` + want; err == nil || err.Code != types.ErrInvalidNetworkConfig || err.Msg != want {

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/internal/files/atomicfile"
+	"github.com/bulkhead-firewall/bulkhead/internal/files/downtime"
 )
 
 // HooksDir is where Podman looks for hooks unless its configuration has hooks_dir.
@@ -51,6 +52,7 @@ type hookEntry struct {
 	Hook    struct {
 		Path string   `json:"path"`
 		Args []string `json:"args"`
+		Env  []string `json:"env,omitempty"`
 	} `json:"hook"`
 	When struct {
 		Annotations map[string]string `json:"annotations"`
@@ -72,6 +74,9 @@ func InstallHook(dir, program string, c *Config) (string, error) {
 	e := hookEntry{Version: "1.0.0", Stages: []string{"createRuntime", "poststop"}}
 	e.Hook.Path = program
 	e.Hook.Args = append([]string{"bulkhead-cni", "hook"}, c.hookFlags()...)
+	if c.GraceDir != "" {
+		e.Hook.Env = []string{downtime.GraceEnv + "=" + c.GraceDir}
+	}
 	e.When.Annotations = podmanContainers
 	data, err := json.MarshalIndent(e, "", "  ")
 	if err != nil {

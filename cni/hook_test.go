@@ -107,7 +107,7 @@ func TestHookFails(t *testing.T) {
 		{"rootless, policy open", state, append(user[:2:2], bin, "hook", "--socket", missingSocket, "--failure-policy", "open"), "0 rootless containers"},
 		{"no state", "", []string{bin, "hook"}, "no container's state on stdin"},
 		{"no bundle", `{"id": "web1", "pid": 1, "bundle": "/nowhere"}`, []string{bin, "hook"}, "open /nowhere/config.json: no such file"},
-		{"wrong policy", state, []string{bin, "hook", "--failure-policy", "ajar"}, `"ajar": want closed or open`},
+		{"wrong policy", state, []string{bin, "hook", "--failure-policy", "ajar"}, `"ajar": want auto, closed or open`},
 		{"wrong word", state, []string{bin, "hook", "instal"}, "instal: unexpected"},
 	} {
 		t.Run(c.name, func(t *testing.T) {

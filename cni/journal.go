@@ -37,6 +37,7 @@ type Pending struct {
 	Cause   string         `json:"cause"` // why the daemon was unavailable
 	Request api.CNIRequest `json:"request"`
 	Switch  bool           `json:"switch,omitempty"` // the emergency switch was on
+	Grace   bool           `json:"grace,omitempty"`  // the failure policy was auto, and nothing was enforced
 }
 
 // PendingDir returns the default directory of the journal.

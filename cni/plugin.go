@@ -55,28 +55,28 @@ func Add(args *skel.CmdArgs) error {
 // add requests an attachment, and leaves the result for the daemon's status.
 func add(c *Config, req api.CNIRequest) error {
 	var err error
-	effective, switched := c.underSwitch()
+	effective, why := c.effective()
 	if !effective.Open {
 		if err = addOrWait(c, req); isUnavailable(err) {
-			effective, switched = c.underSwitch() // it may have been turned on meanwhile
+			effective, why = c.effective() // the switch may have been turned on meanwhile
 		}
 	}
 	if effective.Open {
-		err = addOrJournal(effective, req, switched)
+		err = addOrJournal(effective, req, why)
 	}
-	if err != nil || !switched { // the returning daemon also reports the refusals that the switch has ended
+	if err != nil || why != bySwitch { // the returning daemon also reports the refusals that the switch has ended
 		downtime.Files(c.Socket).NoteStart(containerName(req), err)
 	}
 	return err
 }
 
 // addOrJournal journals the attachment if the daemon is unavailable.
-func addOrJournal(c *Config, req api.CNIRequest, switched bool) error {
+func addOrJournal(c *Config, req api.CNIRequest, why exemption) error {
 	ctx, cancel := context.WithTimeout(context.Background(), c.Timeout)
 	defer cancel()
 	err := call(ctx, c, req)
 	if isUnavailable(err) {
-		return startWithoutRules(ctx, c, Pending{Request: req, Switch: switched}, err)
+		return startWithoutRules(ctx, c, Pending{Request: req, Switch: why == bySwitch, Grace: why == byGrace}, err)
 	}
 	return err
 }
@@ -129,7 +129,8 @@ func startWithoutRules(ctx context.Context, c *Config, entry Pending, cause erro
 			"%s, and failurePolicy open could not journal the container; try again later", unavailableSentence(cause, c.Timeout))
 	}
 	err = call(ctx, c, req)
-	if isUnavailable(err) {
+	graceEnded := entry.Grace && !downtime.Files(c.Socket).InGrace(c.GraceDir) // during the calls to a slow daemon
+	if isUnavailable(err) && !graceEnded {
 		fmt.Fprintf(os.Stderr, "bulkhead-cni: %s/%s runs without rules until bulkheadd adopts it: %v\n",
 			req.ContainerID, req.IfName, cause)
 		return nil
@@ -215,7 +216,7 @@ func Status(args *skel.CmdArgs) error {
 	if e != nil {
 		return e
 	}
-	c, _ = c.underSwitch()
+	c, _ = c.effective()
 	err := callStatus(c, request("STATUS", args, c))
 	if c.Open && isUnavailable(err) {
 		if journalErr := (Journal{Dir: c.PendingDir}).Room(); journalErr != nil {

@@ -94,7 +94,7 @@ func callStatus(c *Config, req api.CNIRequest) error {
 }
 
 func callWithTimeout(c *Config, req api.CNIRequest) error {
-	c, _ = c.underSwitch()
+	c, _ = c.effective()
 	ctx, cancel := context.WithTimeout(context.Background(), c.Timeout)
 	defer cancel()
 	return call(ctx, c, req)

@@ -13,18 +13,37 @@ import (
 // switchTimeout limits a call to a daemon that did not answer the emergency switch either.
 const switchTimeout = time.Second
 
-// underSwitch returns the configuration that applies now. While the emergency switch is on, the failure policy is open.
-func (c *Config) underSwitch() (effective *Config, on bool) {
+// exemption is why a container may start without the daemon, whatever [Config.Open] says.
+type exemption int
+
+const (
+	notExempt exemption = iota
+	bySwitch
+	byGrace
+)
+
+// effective returns the configuration that applies now. The failure policy is open while the emergency switch is on, and
+// auto is open during a grace period.
+func (c *Config) effective() (*Config, exemption) {
 	files := downtime.Files(c.Socket)
-	if !files.SwitchIsOn() {
-		return c, false
-	}
 	open := *c
 	open.Open = true
-	if _, daemonIsDown := files.Request(); daemonIsDown {
-		open.Timeout = min(c.Timeout, switchTimeout)
+	switch {
+	case files.SwitchIsOn():
+		if _, daemonIsDown := files.Request(); daemonIsDown {
+			open.Timeout = min(c.Timeout, switchTimeout)
+		}
+		return &open, bySwitch
+	case c.GraceDir != "" && files.InGrace(c.GraceDir):
+		return &open, byGrace
 	}
-	return &open, true
+	return c, notExempt
+}
+
+// IsOpen reports whether a container may now start without the daemon.
+func (c *Config) IsOpen() bool {
+	effective, _ := c.effective()
+	return effective.Open
 }
 
 // containerName returns a name that the attempts to start one container share, although a pod gets a new ID for each.

@@ -111,6 +111,7 @@ func (d *Daemon) work(ctx context.Context, socket *server.Server) error {
 	if err == nil {
 		d.log.Info("ready", "node", d.cfg.Node, "count", n.Dataplane.Count(), "took", time.Since(n.Health.StartTime()))
 		n.Health.SetUnready("") // without a reason, the daemon is ready
+		n.Outage.ConfirmGrace()
 		n.Outage.ReportConfig(d.started.invalid)
 		if err := d.started.keep(); err != nil {
 			d.log.Warn("the configuration is not kept as the last valid one", "err", err)
@@ -161,6 +162,7 @@ func (d *Daemon) takeOver(ctx context.Context) error {
 // reportRecovery raises an alert for a damaged store, and warnings that stay until the next start.
 func (d *Daemon) reportRecovery(r store.Recovery) {
 	if r.Lost {
+		d.node.Outage.StateLost()
 		d.node.Health.Warn("lost", "policies and modes were lost with the store: "+
 			"existing workloads keep their current rules and receive no changes; "+
 			"apply policies and modes again, then restart bulkheadd")

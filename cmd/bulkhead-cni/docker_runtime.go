@@ -1,13 +1,16 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"flag"
 	"fmt"
 	"io"
+	"os"
 
 	"github.com/bulkhead-firewall/bulkhead/cni"
 	"github.com/bulkhead-firewall/bulkhead/internal/docker"
+	"github.com/bulkhead-firewall/bulkhead/internal/files/downtime"
 )
 
 // dockerRuntime implements "bulkhead-cni docker-runtime", which Docker's runtime script calls before the real runtime.
@@ -23,6 +26,7 @@ func dockerRuntime(args []string, stderr io.Writer) int {
 	if err := flags.Parse(args); err != nil {
 		return 2
 	}
+	c.GraceDir = cmp.Or(os.Getenv(downtime.GraceEnv), c.GraceDir)
 	if err := docker.Wrap(c, *dataRoot, flags.Args()); err != nil {
 		fmt.Fprintln(stderr, "bulkhead-cni:", err)
 		if errors.Is(err, docker.ErrRestartLater) {

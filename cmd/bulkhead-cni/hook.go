@@ -1,13 +1,16 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"flag"
 	"fmt"
 	"io"
+	"os"
 
 	"github.com/bulkhead-firewall/bulkhead/cni"
 	"github.com/bulkhead-firewall/bulkhead/cni/install"
+	"github.com/bulkhead-firewall/bulkhead/internal/files/downtime"
 )
 
 const hookUsage = `Usage:
@@ -34,7 +37,7 @@ func hook(args []string, stdin io.Reader, stdout, stderr io.Writer) int {
 	}
 	flags.Func("socket", "unix `socket` of bulkheadd (default "+c.Socket+")", c.SetSocket)
 	flags.Func("failure-policy", "`closed`: without bulkheadd no container starts; "+
-		"open: it starts without rules, and bulkheadd adopts it on its return (default closed)", c.SetFailurePolicy)
+		"open: it starts without rules, and bulkheadd adopts it on its return; auto: open while nothing is enforced (default closed)", c.SetFailurePolicy)
 	flags.Func("timeout", "`duration` of one call to bulkheadd (default "+c.Timeout.String()+")", c.SetTimeout)
 	dir := flags.String("dir", cni.HooksDir, "install, uninstall: `folder` of hooks, hooks_dir of containers.conf")
 	program := flags.String("program", "", "install: `path` at which Podman finds this program (default: its current path)")
@@ -55,6 +58,7 @@ func hook(args []string, stdin io.Reader, stdout, stderr io.Writer) int {
 	case "uninstall":
 		err = install.RemoveHook(stdout, *dir)
 	default:
+		c.GraceDir = cmp.Or(os.Getenv(downtime.GraceEnv), c.GraceDir)
 		err = cni.Hook(stdin, c)
 	}
 	if err != nil {

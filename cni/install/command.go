@@ -8,6 +8,7 @@ import (
 	"io"
 	"os/signal"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 
@@ -106,7 +107,7 @@ func (o *Options) flagSet(watch *bool, stderr io.Writer) *flag.FlagSet {
 		"the daemon's state `folder`, where the original configuration is backed up")
 	flags.StringVar(&o.Socket, "socket", api.DefaultSocket, "the daemon's `socket`")
 	flags.StringVar(&o.FailurePolicy, "failure-policy", "",
-		"install: `closed` or open: whether new containers start while the daemon is down (default: the previous choice, else closed)")
+		"install: `closed`, open, or auto (open while nothing is enforced): whether new containers start while the daemon is down (default: the previous choice, else auto)")
 	flags.BoolVar(&o.All, "all", false,
 		"all networks in the folder (default: the pod network and nerdctl's networks, or all if Podman uses CNI)")
 	flags.BoolVar(&o.DryRun, "dry-run", false, "print the changes without making them")
@@ -137,8 +138,8 @@ func (o Options) check(operands []string, watch bool) error {
 		return fmt.Errorf("%q: unexpected; it takes flags only", operands[0])
 	case o.StateDir == "" || o.Socket == "":
 		return errors.New("--state-dir and --socket: want a path")
-	case o.FailurePolicy != "" && o.FailurePolicy != "open" && o.FailurePolicy != "closed":
-		return fmt.Errorf("--failure-policy %q: want closed or open", o.FailurePolicy)
+	case !slices.Contains([]string{"", policyAuto, "closed", "open"}, o.FailurePolicy):
+		return fmt.Errorf("--failure-policy %q: want auto, closed or open", o.FailurePolicy)
 	case watch && o.DryRun:
 		return errors.New("--watch cannot be combined with --dry-run")
 	}

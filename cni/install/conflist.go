@@ -199,6 +199,7 @@ type section struct {
 	Type          string          `json:"type"`
 	Socket        string          `json:"socket,omitempty"`
 	FailurePolicy string          `json:"failurePolicy,omitempty"`
+	Auto          string          `json:"cni.dev/bulkhead-auto,omitempty"` // see [cni.Config]
 	Capabilities  map[string]bool `json:"capabilities"`
 }
 
@@ -225,7 +226,7 @@ func (c *conflist) hasSettings(e section) bool {
 		return false
 	}
 	hasSocket := e.Socket == "" || e.Socket == current.Socket
-	hasPolicy := e.FailurePolicy == "" || e.FailurePolicy == current.FailurePolicy
+	hasPolicy := e.policy() == "" || e.policy() == current.policy()
 	return hasSocket && hasPolicy && e.Capabilities[portMappings] == current.Capabilities[portMappings]
 }
 
@@ -249,5 +250,13 @@ func (c *conflist) element(i int) []byte { return c.text[c.plugins[i].start:c.pl
 func (c *conflist) failurePolicy() string {
 	var current section
 	_ = json.Unmarshal(c.element(c.ours()), &current) // a malformed value counts as unset
-	return current.FailurePolicy
+	return current.policy()
+}
+
+// policy returns the failure policy that the section sets, or "".
+func (e section) policy() string {
+	if e.FailurePolicy == "" && e.Auto != "" {
+		return policyAuto
+	}
+	return e.FailurePolicy
 }

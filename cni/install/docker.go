@@ -8,7 +8,6 @@ import (
 	"io/fs"
 	"os"
 
-	"github.com/bulkhead-firewall/bulkhead/cni"
 	"github.com/bulkhead-firewall/bulkhead/internal/docker"
 )
 
@@ -50,11 +49,10 @@ func (o Options) withDocker(ctx context.Context, h host, changed int, othersErr 
 		}
 		return changed, othersErr
 	}
-	o.FailurePolicy = cmp.Or(o.FailurePolicy, h.kept(o.StateDir).record().FailurePolicy)
-	c := cni.DefaultConfig()
-	c.Open = o.FailurePolicy == "open"
+	o.FailurePolicy = cmp.Or(o.FailurePolicy, o.fallback)
+	c, configErr := o.pluginConfig()
 	program, err := os.Executable()
-	err = errors.Join(err, c.SetSocket(o.Socket))
+	err = errors.Join(err, configErr)
 	if err != nil {
 		return changed, errors.Join(othersErr, err)
 	}

@@ -41,16 +41,15 @@ func (o Options) hook(ctx context.Context, h host) (changed int, err error) {
 		fmt.Fprintf(o.Out, "would write %s\n", hookFile)
 		return 0, nil
 	}
-	o.FailurePolicy = cmp.Or(o.FailurePolicy, h.kept(o.StateDir).record().FailurePolicy)
+	o.FailurePolicy = cmp.Or(o.FailurePolicy, o.fallback)
 	if err := o.daemonAnswers(ctx, h); err != nil {
 		opensExistingHook := h.there(hookFile) && o.FailurePolicy == "open"
 		if !opensExistingHook {
 			return 0, err
 		}
 	}
-	c := cni.DefaultConfig()
-	c.Open = o.FailurePolicy == "open"
-	if err := c.SetSocket(o.Socket); err != nil {
+	c, err := o.pluginConfig()
+	if err != nil {
 		return 0, err
 	}
 	return 1, InstallHook(o.Out, cni.HooksDir, "", c)

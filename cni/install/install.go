@@ -23,10 +23,11 @@ type Options struct {
 	BinDir            string // the runtime's plugin directory; if empty, read from its configuration
 	StateDir          string // for backups of the original lists
 	Socket            string // of the daemon
-	FailurePolicy     string // if empty, the previous choice, or closed
+	FailurePolicy     string // if empty, the previous choice, or auto
 	All               bool   // chain all networks of the directory, not only the pod network
 	DryRun            bool
 	Wait              time.Duration // how long to wait for a network and the daemon
+	fallback          string        // see [Options.defaultPolicy]
 	podman            string        // Podman's network backend; see [cni.PodmanBackend]
 	noCopy, noCopySet bool          // the value of --no-copy, and whether it was given
 	upgrade           bool          // the value of --upgrade
@@ -71,6 +72,7 @@ func isNotReady(err error) bool {
 func (o Options) install(ctx context.Context) (changed int, err error) {
 	h := host{o.Root}
 	k := h.kept(o.StateDir)
+	o.fallback = o.defaultPolicy(k)
 	if !o.noCopySet {
 		o.noCopy = k.record().NoCopy
 	}
@@ -183,7 +185,7 @@ func (o Options) installIn(ctx context.Context, h host, f folders) (changed int,
 // installNetwork chains one network and updates its mirror. It reports whether the list changed.
 func (o Options) installNetwork(ctx context.Context, h host, n network) (bool, error) {
 	k := h.kept(o.StateDir)
-	o.FailurePolicy = cmp.Or(o.FailurePolicy, k.failurePolicyOf(n))
+	o.FailurePolicy = cmp.Or(o.FailurePolicy, k.failurePolicyOf(n, o.fallback))
 	if n.dropIn != "" { // a rewritten list keeps it, so it needs no mirror
 		return o.chainByDropIn(ctx, h, n)
 	}
@@ -266,6 +268,9 @@ func (o Options) section() section {
 		Type:          pluginName,
 		FailurePolicy: o.FailurePolicy,
 		Capabilities:  map[string]bool{"io.kubernetes.cri.pod-annotations": true, "dns": true},
+	}
+	if o.FailurePolicy == policyAuto {
+		s.FailurePolicy, s.Auto = "", o.StateDir
 	}
 	if o.Socket != api.DefaultSocket {
 		s.Socket = o.Socket

@@ -150,6 +150,39 @@ func TestPlugins(t *testing.T) {
 	n.want(exitOK, "/usr/lib/cni/bulkhead-cni: removed", "uninstall")
 }
 
+// Earlier releases reject the value auto in a list, and copy the policy of the record into one.
+func TestFailurePolicyAuto(t *testing.T) {
+	const file, key = lists + "10-a.conflist", "cni.dev/bulkhead-auto"
+	n := newNode(t, file, main)
+	n.daemon()
+	for _, step := range []struct {
+		flag string
+		auto bool
+	}{{"", true}, {"", true}, {"closed", false}, {"", false}, {"auto", true}, {"", true}} {
+		if step.flag == "" {
+			n.write(file, main)
+		}
+		n.want(exitOK, "", "install", "--failure-policy="+step.flag)
+		if got := n.files()[file]; strings.Contains(got, key) != step.auto || strings.Contains(got, "failurePolicy") == step.auto {
+			t.Errorf("%+v: %s", step, got)
+		}
+	}
+
+	var r Record
+	if r.choose(policyAuto); r.FailurePolicy != "" || r.Policy() != policyAuto {
+		t.Errorf("got the record %+v", r)
+	}
+}
+
+func TestUpgradeKeepsTheDefaultClosed(t *testing.T) {
+	n := newNode(t, lists+"10-a.conflist", main, "/var/lib/bulkhead/cni/record.json", `{"since": "2026-01-02T03:04:05Z"}`)
+	n.daemon()
+	n.want(exitOK, "", "install")
+	if got := n.files()[lists+"10-a.conflist"]; strings.Contains(got, "auto") {
+		t.Errorf("it says %s", got)
+	}
+}
+
 // TestFailurePolicy: what is asked for counts, and what a person wrote stays where nothing is.
 func TestFailurePolicy(t *testing.T) {
 	n := newNode(t, lists+"10-a.conflist", main)
@@ -183,7 +216,7 @@ func TestRefusals(t *testing.T) {
 		{"an old version", listed(strings.Replace(main, "1.0.0", "0.2.0", 1)), nil, exitError, `cniVersion "0.2.0": want one of 0.3.0, `},
 		{"the first file is broken, not the second", append(listed("{"), lists+"20-b.conflist", main), nil, exitError, "10-a.conflist:1:1"},
 		{"a relative path", listed(main), []string{"--bin-dir", "bin"}, exitUsage, `--bin-dir "bin": want an absolute path`},
-		{"a misspelt policy", listed(main), []string{"--failure-policy", "opne"}, exitUsage, `"opne": want closed or open`},
+		{"a misspelt policy", listed(main), []string{"--failure-policy", "opne"}, exitUsage, `"opne": want auto, closed or open`},
 		{"a broken configuration of containerd", append(listed(main), "/etc/containerd/config.toml", "version = "), nil, exitError, "/etc/containerd/config.toml: toml"},
 	} {
 		t.Run(c.name, func(t *testing.T) {

@@ -1,7 +1,6 @@
 package install
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -172,7 +171,7 @@ func (o Options) beginWatch() (os.FileInfo, error) {
 	dirErr := os.MkdirAll(filepath.Dir(file), 0o700)
 	writeErr := atomicfile.Options{NoSync: true}.Write(file, nil, 0o600)
 	// The daemon applies the failure policy to NRI, also if no installation ever succeeds.
-	recordErr := host{o.Root}.kept(o.StateDir).update(func(r *Record) { r.FailurePolicy = cmp.Or(o.FailurePolicy, r.FailurePolicy) })
+	recordErr := host{o.Root}.kept(o.StateDir).update(func(r *Record) { r.choose(o.FailurePolicy) })
 	if err := errors.Join(dirErr, writeErr, recordErr); err != nil {
 		return nil, err
 	}

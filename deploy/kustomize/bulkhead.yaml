@@ -2881,7 +2881,7 @@ spec:
       - name: install
         image: ghcr.io/bulkhead-firewall/bulkhead:dev
         imagePullPolicy: IfNotPresent
-        command: [bulkhead-cni, install, --watch, --root, /host, --conf-dir, /etc/cni/net.d, --bin-dir, /opt/cni/bin, --failure-policy, closed, --no-copy=false]
+        command: [bulkhead-cni, install, --watch, --root, /host, --conf-dir, /etc/cni/net.d, --bin-dir, /opt/cni/bin, --failure-policy, auto, --no-copy=false]
         securityContext:
           runAsUser: 0
           capabilities:

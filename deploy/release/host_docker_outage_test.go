@@ -17,7 +17,7 @@ func TestHostDockerKeepsRunning(t *testing.T) {
 	e := estate{boot(t)}
 	e.prepare()
 	e.sh(runSleeper("before") + runSleeper("sidecar", "--network container:before"))
-	e.sh("apt-get install -qq /share/bulkhead.deb; bulkhead-cni install; bulkhead doctor")
+	e.sh("apt-get install -qq /share/bulkhead.deb; bulkhead-cni install --failure-policy closed; bulkhead doctor")
 	e.sh(runSleeper("after") + runSleeper("gateway", hostGateway))
 	e.sh("docker restart before; docker restart sidecar")
 	e.allRun("the installation", "before", "after", "gateway")

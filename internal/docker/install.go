@@ -62,7 +62,7 @@ func (in Installer) Install(ctx context.Context, program string, c *cni.Config, 
 	} else {
 		changed, err = in.register(ctx, h, call, obstacle)
 	}
-	if err == nil && c.Open {
+	if err == nil && c.IsOpen() {
 		in.startRefused(ctx)
 	}
 	return wrote || changed, err

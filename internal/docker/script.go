@@ -13,6 +13,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/cni"
 	"github.com/bulkhead-firewall/bulkhead/internal/files/atomicfile"
+	"github.com/bulkhead-firewall/bulkhead/internal/files/downtime"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 )
 
@@ -77,6 +78,9 @@ func (c call) text(runtime, docker string) string {
 	}
 	command := shellWords(c.program, "docker-runtime",
 		"--socket", c.config.Socket, "--failure-policy", policy, "--data-root", c.dataRoot, "--")
+	if dir := c.config.GraceDir; dir != "" {
+		command = downtime.GraceEnv + "=" + quote.Script(dir) + " " + command
+	}
 	// {crashed} is filled in first, because its text has placeholders too.
 	template := strings.Replace(callBlock, "{crashed}", crashed, 1) + "exec {runtime} \"$@\"\n"
 	return strings.NewReplacer(

@@ -15,7 +15,6 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/cni"
-	"github.com/bulkhead-firewall/bulkhead/internal/files/downtime"
 )
 
 const (
@@ -118,7 +117,7 @@ func (rt ociRuntime) attach(c *cni.Config, dataRoot string) error {
 		found, ownNetwork, err = readBundle(state.Bundle, rt.id, dataRoot)
 	}
 	switch {
-	case err != nil && (c.Open || downtime.Files(c.Socket).SwitchIsOn()):
+	case err != nil && c.IsOpen():
 		return nil // the daemon adopts it when Docker reports its start
 	case err != nil:
 		return err

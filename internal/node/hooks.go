@@ -77,6 +77,7 @@ func (n *Node) connectChanges() {
 		Overridden:     n.Kubernetes.Overridden,
 		NodeSees:       n.Dataplane.NodeSees,
 		Applied:        n.Tracing.Export,
+		Publishing:     n.Outage.FollowGrace,
 	})
 	n.Desired.Subscribe(n.Alerting.RememberChange)
 	n.Desired.Subscribe(n.Shadows.PoliciesChanged)
@@ -95,6 +96,7 @@ func (n *Node) connectChanges() {
 		Leading:    n.Kubernetes.Leading,
 		Alerts:     n.Alerting.OfKind,
 		CloseAlert: n.Alerting.Close,
+		StartsOpen: n.Attach.StartsWithoutDaemon,
 	})
 	n.Attach.Connect(attach.Hooks{
 		AwaitPod:    n.Kubernetes.AwaitPod,

@@ -197,6 +197,7 @@ func (d *docker) projects(t *testing.T) {
 
 // withoutDaemon checks both failure policies, and that a release raises no alert.
 func (d *docker) withoutDaemon(t *testing.T) {
+	d.plugin("install", "--failure-policy", "closed")
 	d.stopDaemon()
 	d.run(filepath.Join(programsDir(t), "bulkheadd"), "release", "--config", d.path("bulkheadd.yaml"))
 	run := d.argv("run", "-d", "--name", "meanwhile", "bb:1", "/bin/sleep", "1000")

@@ -91,7 +91,7 @@ func TestDockerRestartPolicy(t *testing.T) {
 	t.Parallel()
 	d := newDocker(t, "--live-restore=false")
 	d.useDefaultPaths()
-	d.plugin("install")
+	d.plugin("install", "--failure-policy", "closed")
 	for _, args := range []string{"web --restart always", "sidecar --restart unless-stopped --network container:web", "once", "stopped --restart unless-stopped"} {
 		d.docker(strings.Fields("run -d --stop-signal KILL --name " + args + " bb:1 /bin/sleep 1000")...)
 	}

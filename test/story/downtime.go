@@ -68,3 +68,24 @@ func (p *player) crash(args []string) {
 		t.refused = p.startPod(s)
 	})
 }
+
+// startUnattended starts a pod through the CNI plugin while the daemon is down. A pod that has to wait starts afterwards.
+func (p *player) startUnattended(args []string) {
+	s := p.service(args[0])
+	var refusal error
+	t := p.change("restart", func(t *turn) {
+		p.withoutDaemon(t, syscall.SIGTERM, func() {
+			if refusal = p.startPod(s); refusal != nil {
+				last := len(s.pods) - 1
+				p.engine.stop(s.pods[last])
+				s.pods = s.pods[:last]
+			}
+		})
+		if refusal != nil {
+			t.refused = p.startPod(s)
+		}
+	})
+	p.checkLaw(2, func(k *checker) {
+		k.require(t, "failure-policy", (refusal == nil) == (args[1] == "starts"), "want a pod that %s, got the error %v", args[1], refusal)
+	})
+}

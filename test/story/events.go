@@ -75,6 +75,8 @@ var events = []*action{
 	{name: "crash", args: "SERVICE before|after", weight: 2, take: (*player).crash, draw: func(g *generator) []string {
 		return []string{"crash " + g.service().id + " " + g.pick("before", "after")}
 	}},
+	// A pod starts while the daemon is down. The failure policy auto allows that only if nothing is enforced.
+	{name: "start-unattended", args: "SERVICE starts|waits", take: (*player).startUnattended},
 	{name: "wait", args: "DURATION", take: func(p *player, args []string) {
 		d, err := time.ParseDuration(args[0])
 		must(err)

@@ -139,7 +139,8 @@ func (c *cniHost) plugin(command string, p *pod, labels map[string]string) error
 	}
 	config := object{
 		"cniVersion": "1.0.0", "name": "pods", "type": "bulkhead-cni", "socket": p.host.socket(),
-		"args": object{"cni": object{"labels": pairs}},
+		"cni.dev/bulkhead-auto": p.host.dir + "/state", // as a new installation writes it
+		"args":                  object{"cni": object{"labels": pairs}},
 		"prevResult": object{
 			"cniVersion": "1.0.0", "ips": ips, "dns": object{"nameservers": []netip.Addr{p.resolver}},
 			"interfaces": []object{{"name": p.veth}, {"name": "eth0", "mac": p.mac, "sandbox": p.path()}},

@@ -12,8 +12,9 @@ image:
 config: {}
 
 # closed: no new pod starts on a node while its daemon is down. open: the pod starts without rules and gets them when
-# the daemon is back. Running pods keep their rules either way. It applies only where bulkhead-cni is chained.
-failurePolicy: closed
+# the daemon is back. auto: open until a policy is enforced, then closed. Running pods keep their rules either way. It
+# applies only where bulkhead-cni is chained.
+failurePolicy: auto
 
 # Key of a taint that each daemon removes from its node once new pods are protected, such as bulkhead.dev/not-ready.
 # Register new nodes with this taint. Setting it grants the daemons the permission to patch nodes.

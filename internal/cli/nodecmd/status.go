@@ -70,26 +70,29 @@ func (a *app) printOutages(s api.Status) {
 	}
 }
 
-// printAttachment prints how new pods get their rules. It names the nodes unless all are alike.
+// printAttachment prints how new containers get their rules, and what they do without the daemon. It names the nodes
+// unless all are alike.
 func (a *app) printAttachment(s api.Status) {
 	nodes := s.Nodes
 	if len(nodes) == 0 {
 		nodes = []api.NodeStatus{s.OfNode()}
 	}
-	for _, way := range []struct{ attachment, text string }{
-		{api.AttachmentChain, "chained"},
-		{api.AttachmentNRI, "NRI: new pods start open while the daemon is down"},
+	for _, way := range []struct{ attachment, withoutDaemon, text string }{
+		{attachment: api.AttachmentChain, text: "attachment chained"},
+		{attachment: api.AttachmentNRI, text: "attachment NRI: new pods start open while the daemon is down"},
+		{withoutDaemon: "start", text: "if down    new containers start, and get their rules when the daemon returns"},
+		{withoutDaemon: "wait", text: "if down    new containers wait for the daemon"},
 	} {
 		var names []string
 		for _, n := range nodes {
-			if n.Attachment == way.attachment {
+			if way.attachment != "" && n.Attachment == way.attachment || way.withoutDaemon != "" && n.WithoutDaemon == way.withoutDaemon {
 				names = append(names, n.Node)
 			}
 		}
 		if len(names) == len(nodes) {
-			fmt.Fprintf(a.Out, "attachment %s\n", way.text)
+			fmt.Fprintln(a.Out, way.text)
 		} else if len(names) > 0 {
-			fmt.Fprintf(a.Out, "attachment %s (%s)\n", way.text, cli.NodeNames(names))
+			fmt.Fprintf(a.Out, "%s (%s)\n", way.text, cli.NodeNames(names))
 		}
 	}
 }

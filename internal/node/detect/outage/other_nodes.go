@@ -17,6 +17,7 @@ import (
 type absence struct {
 	since    time.Time
 	reported bool
+	inGrace  bool // nothing was enforced at its beginning, which is all that the node knows
 }
 
 // Down returns those of the missing nodes that have workloads.
@@ -37,12 +38,17 @@ func (m *Monitor) Down(missing []api.MissingNode) (out []api.DownNode) {
 		if m.env.Config.Kubernetes != nil { // the API knows which of them have ended since
 			n.Workloads = p.workloads
 		}
+		inGrace := m.inGrace()
 		if a := m.absent[n.Node]; a != nil {
-			n.Since = a.since
+			n.Since, inGrace = a.since, a.inGrace
+		}
+		starts := "new containers there do not start, unless its failure policy is open or the emergency switch is on"
+		if inGrace {
+			starts = "nothing was enforced, so new containers there start without rules, unless its failure policy is closed"
 		}
 		if n.Workloads > 0 {
-			n.Effect = fmt.Sprintf("the rules of its %s are no longer updated, so allowed calls to and from new peers can fail; "+
-				"new containers there follow the failure policy, and do not start by default", count.Of(n.Workloads, "workload", "workloads"))
+			n.Effect = fmt.Sprintf("the rules of its %s are no longer updated, so allowed calls to and from new peers can fail; %s",
+				count.Of(n.Workloads, "workload", "workloads"), starts)
 			out = append(out, n)
 		}
 	}
@@ -106,7 +112,7 @@ func (m *Monitor) overdue(down []api.DownNode, isReporter bool) (due []api.DownN
 	for _, n := range down {
 		a := before[n.Node]
 		if a == nil {
-			a = &absence{since: now}
+			a = &absence{since: now, inGrace: m.inGrace()}
 		}
 		m.absent[n.Node] = a
 		if isReporter && !a.reported && now.Sub(a.since) >= reportAfter {

@@ -31,7 +31,8 @@ type Monitor struct {
 	desired *desired.State
 	hooks   Hooks
 
-	lastBeat time.Time // of the previous daemon; set by Open
+	lastBeat    time.Time // of the previous daemon; set by Open
+	startedOpen bool      // containers could start while no daemon ran; set by Open
 
 	switchMu sync.Mutex
 	opened   bool             // the daemon owns the files
@@ -40,6 +41,7 @@ type Monitor struct {
 	excused  period           // the latest one in which the switch let containers start without rules
 
 	standing standing
+	grace    grace
 
 	mu     sync.Mutex
 	absent map[string]*absence // by node
@@ -59,6 +61,8 @@ type Hooks struct {
 	Alerts func(alert.Kind) []alert.Alert
 	// CloseAlert acknowledges an alert.
 	CloseAlert func(id string)
+	// StartsOpen reports whether containers of this node start without the daemon. known is false without an installation.
+	StartsOpen func() (starts, known bool)
 }
 
 // New creates the Monitor. Call Connect before using it.
@@ -77,12 +81,14 @@ func (m *Monitor) Run(ctx context.Context) error {
 			return
 		}
 		if time.Since(last) > reportAfter+checkEvery { // the process was frozen
-			m.reportDowntime(last, downtime.Request{})
+			startedOpen, _ := m.hooks.StartsOpen()
+			m.reportDowntime(last, downtime.Request{}, startedOpen)
 		}
 		last = time.Now()
 
 		m.mirrorSwitch()
 		m.checkSwitch(false)
+		m.ConfirmGrace()
 		m.forgetFailedStarts()
 		m.checkNodes()
 		m.checkRenames()

@@ -41,7 +41,7 @@ func (m *Monitor) forgetFailedStarts() {
 
 // reportDowntime raises an alert for the time since this node's daemon last worked, which is zero if it is unknown. A
 // short downtime raises none, unless it had consequences.
-func (m *Monitor) reportDowntime(since time.Time, request downtime.Request) {
+func (m *Monitor) reportDowntime(since time.Time, request downtime.Request, startedOpen bool) {
 	var facts, refused []string
 	attempts := 0
 	for _, s := range m.files.FailedStarts() {
@@ -60,6 +60,10 @@ func (m *Monitor) reportDowntime(since time.Time, request downtime.Request) {
 	long := !since.IsZero() && time.Since(since) >= reportAfter && slices.ContainsFunc(m.env.Index.View().Workloads, isLocal)
 	if len(facts) == 0 && !long {
 		return
+	}
+
+	if startedOpen && request.On == nil {
+		facts = append(facts, "new containers could start, and have their rules now")
 	}
 
 	// The start is that of the last heartbeat, so it can be half a minute early.

@@ -23,6 +23,8 @@ func (m *Monitor) Open() {
 	m.switchMu.Lock()
 	defer m.switchMu.Unlock()
 	m.opened = true
+	m.startedOpen, _ = m.hooks.StartsOpen()
+	m.openGrace()
 	m.lastBeat = m.files.LastBeat()
 	m.request, _ = m.files.Request()
 	if m.request.On != nil {
@@ -92,7 +94,7 @@ func (m *Monitor) Returned() {
 	if err := m.files.Finish(m.request); err != nil {
 		m.env.Log.Error("the request of the emergency switch is not removed", "err", err)
 	}
-	m.reportDowntime(m.lastBeat, m.request)
+	m.reportDowntime(m.lastBeat, m.request, m.startedOpen)
 	m.standing.begin(m.env.Now())
 	m.checkSwitch(m.request.On != nil)
 }

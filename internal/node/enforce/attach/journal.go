@@ -7,12 +7,15 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/cni"
+	"github.com/bulkhead-firewall/bulkhead/cni/install"
+	"github.com/bulkhead-firewall/bulkhead/internal/files/downtime"
 )
 
 // journalEvery is the interval at which the journal of the plugin is read.
 const journalEvery = 30 * time.Second
 
-// AdoptJournals adopts containers that the plugin started under failurePolicy open, and raises an alert for each.
+// AdoptJournals adopts containers that the plugin started without the daemon. It raises an alert for each whose rules
+// could have blocked something.
 func (h *Handler) AdoptJournals(ctx context.Context) {
 	for _, journal := range cni.Journals(h.cfg.Socket) {
 		h.adoptJournal(ctx, journal)
@@ -34,7 +37,7 @@ func (h *Handler) adoptJournal(ctx context.Context, journal cni.Journal) {
 		case err != nil:
 			h.log.Error("workload of the journal not adopted", "workload", id, "err", err)
 			continue
-		case p.Switch: // its rules would have allowed everything
+		case p.Switch, p.Grace && !h.desired.Snapshot().MayEnforce(): // its rules would have allowed everything
 			defer h.learnAdopted(id, nil)
 		default:
 			defer h.learnAdopted(id, nil) // once all of them have their identity
@@ -42,10 +45,26 @@ func (h *Handler) adoptJournal(ctx context.Context, journal cni.Journal) {
 			a.Reason = fmt.Sprintf("%s ran without rules from %s: the daemon was unreachable (%s); its rules are active now",
 				a.Client.Workload, p.Time.UTC().Format(time.RFC3339), p.Cause)
 			a.Advice = "set failurePolicy to closed in the conflist, or find out why the daemon was down"
+			if p.Grace {
+				a.Advice = "enforcement began while the daemon was down; find out why it was down"
+			}
 			h.alerts.Send(a)
 		}
 		if err := journal.Remove(id, ifname); err != nil {
 			h.log.Error("journal of the plugin not cleared", "workload", id, "err", err)
 		}
 	}
+}
+
+// StartsWithoutDaemon reports whether the plugin would now let a container start without the daemon, by the failure policy
+// that the installer was last given. known is false if the installer has not run.
+func (h *Handler) StartsWithoutDaemon() (starts, known bool) {
+	r := install.ReadRecord(h.cfg.StateDir)
+	starts = r.FailurePolicy == "open" || downtime.Files(h.cfg.Socket).SwitchIsOn() || h.inGrace()
+	return starts, !r.Since.IsZero()
+}
+
+// inGrace reports whether the failure policy is auto and nothing is enforced.
+func (h *Handler) inGrace() bool {
+	return install.ReadRecord(h.cfg.StateDir).Policy() == "auto" && downtime.Files(h.cfg.Socket).InGrace(h.cfg.StateDir)
 }

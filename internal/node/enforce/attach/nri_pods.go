@@ -81,7 +81,8 @@ func (p *nriPods) Disconnected() {
 	routine.Wake(p.h.chain.Wake)
 }
 
-// FailsClosed follows the failure policy that the installer was given for the chain, and the emergency switch.
+// FailsClosed follows the failure policy that the installer was given for the chain, and the emergency switch. The runtime
+// keeps the answer for a whole connection, which may outlast a grace period, so auto counts as closed.
 func (p *nriPods) FailsClosed() bool {
 	return install.ReadRecord(p.h.cfg.StateDir).FailurePolicy != "open" && !downtime.Files(p.h.cfg.Socket).SwitchIsOn()
 }
@@ -97,7 +98,8 @@ func (p *nriPods) Admit(ctx context.Context, pod nri.Pod) error {
 	}
 	name := pod.Namespace + "/" + pod.Name
 	noteStart := func(err error) { p.work.Go(func() { downtime.Files(h.cfg.Socket).NoteStart(name, err) }) }
-	failsClosed := p.FailsClosed()
+	inGrace := h.inGrace()
+	failsClosed := p.FailsClosed() && !inGrace
 	err := apirow.Errorf(api.NotReady, "its rules were not active in time")
 	if routine.Wait(ctx, job.done) && p.life.Err() == nil {
 		err = job.err
@@ -120,7 +122,7 @@ func (p *nriPods) Admit(ctx context.Context, pod nri.Pod) error {
 		}
 		return fmt.Errorf("bulkheadd: pod %s would start without its rules: %w; %s", name, err, remedy)
 	}
-	if !job.alerted.Swap(true) {
+	if !job.alerted.Swap(true) && !inGrace {
 		p.work.Go(func() { h.alertLetThrough(pod, err) })
 	}
 	return nil

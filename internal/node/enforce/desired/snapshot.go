@@ -29,6 +29,9 @@ func (st *State) swapSnapshot(edit func(next *Snapshot)) {
 	next := *st.current.Load()
 	edit(&next)
 	next.Modes = next.Modes.Under(next.Policies)
+	if st.hooks.Publishing != nil {
+		st.hooks.Publishing(&next)
+	}
 	st.current.Store(&next)
 }
 

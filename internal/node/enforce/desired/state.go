@@ -93,6 +93,10 @@ type Hooks struct {
 	Overridden func() map[store.PolicyRef]policy.Policy
 	// Applied is called when the workloads have applied a plan, or the wait for them has timed out.
 	Applied func(p *Plan, begin time.Time, synced int)
+
+	// Publishing, if set, is called before a snapshot becomes current, unless only the emergency switch was turned on. It
+	// must not call the State.
+	Publishing func(*Snapshot)
 }
 
 // Dataplane applies the current snapshot to the local workloads.

@@ -13,6 +13,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/alert/sink"
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/files/downtime"
 	"github.com/bulkhead-firewall/bulkhead/internal/holdercmd"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/manifest"
 	"github.com/bulkhead-firewall/bulkhead/policy"
@@ -85,7 +86,7 @@ func Default() Config {
 	return Config{
 		Socket:             api.DefaultSocket,
 		Node:               host,
-		StateDir:           "/var/lib/bulkhead",
+		StateDir:           downtime.DefaultStateDir,
 		PolicyDir:          "/etc/bulkhead/policies",
 		InventoryDir:       "/etc/bulkhead/inventory",
 		DefaultMode:        policy.Learn,

@@ -21,10 +21,11 @@ import (
 	bolterrors "go.etcd.io/bbolt/errors"
 
 	"github.com/bulkhead-firewall/bulkhead/internal/files/audit"
+	"github.com/bulkhead-firewall/bulkhead/internal/files/downtime"
 )
 
 // FileName is the name of the store in stateDir.
-const FileName = "state.db"
+const FileName = downtime.StoreFile
 
 // lockWait is how long Open waits for another daemon to close the store. It exceeds the time of a clean stop.
 const lockWait = 2 * time.Second

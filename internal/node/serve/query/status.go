@@ -77,6 +77,12 @@ func (q *Service) localStatus(ctx context.Context, _ struct{}) (api.Status, erro
 	s.Unchained = pods.Problem
 	s.Attachment = pods.Attachment
 	s.AttachmentReason = pods.Reason
+	if starts, known := q.Attach.StartsWithoutDaemon(); known && pods.Attachment != api.AttachmentNRI && pods.Problem == "" {
+		s.WithoutDaemon = "wait"
+		if starts {
+			s.WithoutDaemon = "start"
+		}
+	}
 	s.NRI = q.Attach.HasNRI()
 	plugins := q.Attach.PluginDirs(ctx)
 	s.CNIBinDirs = plugins.Dirs
