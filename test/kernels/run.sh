@@ -33,7 +33,10 @@ check_groups() { go_tests firewall "$groups"; }
 check_lookups() { go_tests firewall "$lookups"; }
 # The other tests of firewall, so a new one runs by default. Most wait for packets that must not arrive, so several run at once.
 check_packets() {
-  go_tests firewall '.*' "-test.parallel 4 -test.timeout 0 -test.skip '^Test($fallbacks|$groups|$lookups)\$|$races|$large|$no_packets'"
+  local absent=
+  # These examine a table that has outlasted its owner, which needs Linux 6.9. The fallbacks test the standby copy instead.
+  [ "$kernel" != 6.1 ] || absent='|Restart|OthersCannotChange|ReadSpec|NamesSurvive|TableTakeover'
+  go_tests firewall '.*' "-test.parallel 4 -test.timeout 0 -test.skip '^Test($fallbacks|$groups|$lookups$absent)\$|$races|$large|$no_packets'"
 }
 check_attacks() {
   local absent=
