@@ -13,7 +13,7 @@ func TestStripKeepsWhatIsRead(t *testing.T) {
 	type message interface{ Marshal() ([]byte, error) }
 	for seed := range int64(20) {
 		fill := randfill.NewWithSeed(seed).NilChance(0).NumElements(1, 2).Funcs(
-			func(f *metav1.FieldsV1, _ randfill.Continue) { f.Raw = []byte("{}") },
+			func(f *metav1.FieldsV1, _ randfill.Continue) { f.SetRawBytes([]byte("{}")) },
 			func(p *corev1.Protocol, _ randfill.Continue) { *p = corev1.ProtocolUDP },
 			func(p *corev1.ContainerRestartPolicy, _ randfill.Continue) { *p = corev1.ContainerRestartPolicyAlways },
 			func(p *corev1.PodConditionType, _ randfill.Continue) { *p = corev1.PodReady })
