@@ -105,6 +105,11 @@ func (p *player) related(c *command, x call) bool {
 	if slices.Contains(c.Subjects, x.server) && c.Effect != nil && p.shows(*c.Effect, x.lookup(), "egress", c.allows()) {
 		return true
 	}
+	// An alert about a call can include a lookup of its client. Refusing one that policy denies already has no effect.
+	ofClient := func(e edge) bool { return p.includes(e.Client, "", x.client) }
+	if c.denies() && slices.Contains(c.Subjects, x.server) && slices.ContainsFunc(c.Calls, ofClient) {
+		return true
+	}
 	_, canonical := p.zone.resolve(x.server)
 	return p.names(c, x.lookup()) || p.names(c, call{x.client, x.server, outsidePort}) || p.names(c, call{x.client, canonical, outsidePort})
 }
