@@ -31,12 +31,12 @@ type Daemon struct {
 	log  *slog.Logger
 	node *components.Node
 
-	started startConfig // zero unless Main has read the configuration
+	started *startConfig // zero unless Main has read the configuration; a pointer keeps Daemon comparable
 }
 
 // New creates a daemon. It has no effect on the system before Run.
 func New(cfg config.Config, log *slog.Logger) *Daemon {
-	return &Daemon{cfg: &cfg, log: log, node: components.New(&cfg, log, time.Now)}
+	return &Daemon{cfg: &cfg, log: log, node: components.New(&cfg, log, time.Now), started: new(startConfig)}
 }
 
 // Run opens the socket and the store, restores the previous state, notifies the init system and works until ctx ends.

@@ -105,7 +105,7 @@ func run(c startConfig, stderr io.Writer) error {
 		return nil
 	}
 	d := New(c.Config, log)
-	d.started = c
+	d.started = &c
 	heaplimit.Start(ctx, func() int {
 		return d.node.Index.Count(identity.SourceKube) + d.node.Index.Count(identity.SourceGossip)
 	})
