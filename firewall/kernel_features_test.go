@@ -57,6 +57,33 @@ func TestCheckKernelRefuses(t *testing.T) {
 	})
 }
 
+// The expectations are literal, so that a change of kernelTable cannot silence a warning unnoticed.
+func TestCheckKernelNamesOptions(t *testing.T) {
+	for without, want := range map[string]struct{ warning, note string }{
+		"persist,bridge": {note: "CONFIG_NF_TABLES_BRIDGE"},
+		"owner":          {warning: "can change its own rules"},
+		"egress":         {warning: "CONFIG_NETFILTER_EGRESS"},
+		"netdev":         {warning: "CONFIG_NF_TABLES_NETDEV"},
+		"netdev,bridge":  {warning: "CONFIG_NF_TABLES_NETDEV", note: "CONFIG_NF_TABLES_BRIDGE"},
+		"queue":          {warning: "nft_queue"},
+		"reject":         {warning: "nft_reject_inet"},
+		"diag":           {warning: "inet_diag"},
+		"destroy":        {warning: "CONFIG_INET_DIAG_DESTROY"},
+		"ct":             {warning: "CONFIG_NFT_CT"},
+	} {
+		t.Run(without, func(t *testing.T) {
+			kernelWithout(t, without)
+			got, err := CheckKernel()
+			if err != nil || len(got) != min(1, len(want.warning)) || !strings.Contains(strings.Join(got, ""), want.warning) {
+				t.Errorf("got %q, %v; want a warning about %q only", got, err, want.warning)
+			}
+			if notes := KernelNotes(); !strings.Contains(strings.Join(notes, ""), want.note) {
+				t.Errorf("got the notes %q, want one about %q", notes, want.note)
+			}
+		})
+	}
+}
+
 // Each optional feature can be missing. It is then reported in the way that kernelTable says, and nothing else is.
 func TestCheckKernelWarns(t *testing.T) {
 	kernelWithout(t, "")
