@@ -78,8 +78,8 @@ func (ns *Namespace) applyTables(want *Ruleset) (int, error) {
 			if certain {
 				ns.keepVerified(before, want)
 			}
-			ns.takenOver = true
 			ns.syncStandby()
+			ns.takenOver = true
 			return total, nil
 		}
 		ns.dirty = true

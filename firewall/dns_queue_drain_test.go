@@ -93,3 +93,46 @@ func TestQueuedAnswerOutlastsEndOfFilter(t *testing.T) {
 		t.Errorf("with the filter again: got %v, want NXDOMAIN", got)
 	}
 }
+
+// On a kernel without persistent tables, a restart deletes the standby copy of a filter that has ended.
+func TestQueuedAnswerOutlastsStandbyCopy(t *testing.T) {
+	kernelWithout(t, "persist")
+	l := newDNSLab(t, false, policy.NameEntry{Name: "api.example"})
+	l.zone.serve(func(string, dnsmessage.Type) []dnsmessage.Resource { return nil })
+	filtered := l.spec(policy.Enforce)
+	var err error
+	if filtered.Queries, err = NewQueryFilter([]string{"api.example"}, false); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := l.client.open(t).Apply(Compile(filtered)); err != nil {
+		t.Fatal(err)
+	}
+	l.client.stop(t)
+
+	// The query is sent between the new rules and the first transaction of the copies.
+	queued, done := make(chan struct{}), make(chan struct{})
+	defer close(done)
+	l.onResponse = func([]byte) {
+		close(queued)
+		<-done
+	}
+	ns := l.client.open(t)
+	c := l.dialDNS("udp", false)
+	defer c.Close()
+	ask := sync.OnceFunc(func() {
+		_, _ = c.Write(dnsQuery(1, "api.example", dnsmessage.TypeA)) // the read fails too
+		<-queued
+	})
+	drain := ns.standby.drain
+	ns.standby.drain = func(changes []Change) func() {
+		ask()
+		return drain(changes)
+	}
+	l.read()
+	l.apply(policy.Enforce)
+
+	_ = c.SetDeadline(deadline(true))
+	if _, err := c.Read(make([]byte, 512)); err != nil {
+		t.Errorf("the response is lost: %v", err)
+	}
+}

@@ -13,9 +13,15 @@ import (
 // before, those tables were not filtering. A table whose standby copy took over is not missing.
 func (ns *Namespace) Missing() []string { return ns.missing }
 
-// findMissing compares the expected tables with those that were just read.
-func (ns *Namespace) findMissing(expected *Ruleset) (missing []string) {
+// findMissing compares the expected tables with those that were just read. want is [Config.Want].
+func (ns *Namespace) findMissing(expected, want *Ruleset) (missing []string) {
+	// Without a holder, older kernels delete the tables in the namespace themselves, and only enforcing ones have a copy.
+	hadNoCopy := want != nil && !ruleset.SpecOf(want).Enforces()
+	deletedByKernel := ns.features.volatile() && !ns.kept && hadNoCopy
 	for _, t := range ns.asLoaded(expected).Tables {
+		if deletedByKernel && t.Place == InWorkload {
+			continue
+		}
 		if strings.HasSuffix(t.Name, ruleset.QuerySuffix) || len(t.Chains) == 1 && t.Chain(ruleset.LinkLocalChain) != nil {
 			continue // it depends on policy and modes, which may be newer than the previous daemon's rules
 		}

@@ -120,7 +120,7 @@ func (ns *Namespace) open(cfg Config) (err error) {
 		return err
 	}
 	if ns.features.volatile() {
-		ns.standby = &standby{sock: ns.workloadSock, features: &ns.features}
+		ns.standby = &standby{sock: ns.workloadSock, features: &ns.features, drain: ns.drainQueue}
 	}
 	if cfg.Guards != nil {
 		ns.nodeSock.CommitThrough(cfg.Guards.sock, cfg.Guards.commit)
@@ -165,7 +165,7 @@ func (ns *Namespace) tryTakeTables(cfg Config) error {
 	if err := ns.read(&Ruleset{Tables: slices.Concat(expected.Tables, leftover, formerQueryTables(expected))}); err != nil {
 		return err
 	}
-	ns.missing = ns.findMissing(expected)
+	ns.missing = ns.findMissing(expected, cfg.Want)
 	ns.fresh = !slices.ContainsFunc(ns.have.Tables, func(t *Table) bool { return t.Place == InWorkload })
 	return nil
 }

@@ -26,6 +26,7 @@ import (
 type standby struct {
 	sock     *nft.Socket
 	features *features
+	drain    func([]Change) (resume func()) // see [Namespace.drainQueue]
 	state    standbyState
 	err      error // the error of the last sync
 }
@@ -98,7 +99,7 @@ func (s *standby) reconcile(originals []*Table) error {
 			err = errors.Join(err, s.reconcileTable(t, want))
 		}
 	}
-	return errors.Join(err, s.commit(Diff(&Ruleset{Tables: obsolete}, &Ruleset{})))
+	return errors.Join(err, s.commitDrained(Diff(&Ruleset{Tables: obsolete}, &Ruleset{})))
 }
 
 func (s *standby) list() (tables []*Table, err error) {
@@ -132,11 +133,11 @@ func (s *standby) reconcileTable(original, want *Table) error {
 		if err != nil {
 			return err
 		}
-		err = s.commit(slices.Concat(changes, state))
+		err = s.commitDrained(slices.Concat(changes, state))
 		full := errors.Is(err, unix.ENFILE)
 		if full && len(changes) > 0 {
 			// The copy is full of elements that the original lacks. Delete it, so that it is created again.
-			return errors.Join(err, s.commit([]Change{{Op: DeleteTable, Table: want}}))
+			return errors.Join(err, s.commitDrained([]Change{{Op: DeleteTable, Table: want}}))
 		}
 		if err != nil && !full {
 			return err
@@ -208,6 +209,13 @@ func (s *standby) copyOf(t *Table) *Table {
 
 func (s *standby) commit(changes []Change) error {
 	return s.sock.CommitSplit(s.features.batch(), InWorkload, 0, changes)
+}
+
+// commitDrained commits changes of the copies alone. Their hooks take the queued DNS responses along, like any other.
+func (s *standby) commitDrained(changes []Change) error {
+	resume := s.drain(changes)
+	defer resume()
+	return s.commit(changes)
 }
 
 func (s *standby) warnings() []string {

@@ -167,3 +167,18 @@ func TestStandbyCannotBlockUpdates(t *testing.T) {
 		t.Errorf("missing tables: %q", got)
 	}
 }
+
+// Without a holder, such a kernel deletes the table itself. That is no tampering, unless a standby copy is gone too.
+func TestTableThatKernelDeletedIsNotMissing(t *testing.T) {
+	kernelWithout(t, "persist")
+	w := newTestNode(t).workload(t)
+	for _, mode := range []policy.Mode{policy.Learn, policy.AlertMode, policy.Enforce} {
+		w.apply(t, mode, ingress())
+		w.stop(t)
+		kerneltest.In(t, w.path, "nft", "flush", "ruleset")
+		w.ns = testOpen(t, Config{NetNS: w.path, Node: w.node.path, Interfaces: []Interface{w.ifc}, Want: Compile(w.spec(mode, ingress()))})
+		if got := w.ns.Missing(); (len(got) > 0) != (mode == policy.Enforce) {
+			t.Errorf("%v: missing tables: %q", mode, got)
+		}
+	}
+}
