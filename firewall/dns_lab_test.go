@@ -26,6 +26,8 @@ type testZone struct {
 	mu  sync.Mutex
 	of  func(name string, kind dnsmessage.Type) []dnsmessage.Resource
 	tcp func(message []byte) [][]byte // splits a message into writes; if nil, it is written whole
+
+	uncompressed bool // names are repeated, as in the short responses of CoreDNS
 }
 
 // serve sets the function that provides the records. The lock synchronizes with the server, because the race detector
@@ -63,6 +65,9 @@ func (z *testZone) answer(query []byte) []byte {
 	m := dnsmessage.Message{Header: dnsmessage.Header{ID: q.ID, Response: true, RecursionDesired: true, RecursionAvailable: true},
 		Questions: q.Questions, Answers: z.of(strings.TrimSuffix(q.Questions[0].Name.String(), "."), q.Questions[0].Type)}
 	out, err := m.Pack()
+	if z.uncompressed {
+		out, err = packUncompressed(m)
+	}
 	if err != nil {
 		return nil
 	}
@@ -216,6 +221,7 @@ type dnsLab struct {
 	done                     chan error
 	closed                   bool
 	hostResolvers            []netip.Addr
+	localDomain              string
 	onResponse               func([]byte)
 	fail                     error // if set, learning fails with this error
 }
@@ -268,6 +274,7 @@ func (l *dnsLab) spec(mode policy.Mode) Spec {
 	s := l.client.spec(mode, l.sides)
 	s.Resolvers = []netip.Addr{l.resolver.v4, l.resolver.v6}
 	s.AnswersClosed, s.AnswersWatchdog, s.HostResolvers = l.closed, true, l.hostResolvers
+	s.LocalDomain = l.localDomain
 	return s
 }
 

@@ -1,6 +1,7 @@
 package dnsgate
 
 import (
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -9,16 +10,42 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/netlink"
 )
 
+// maxWait limits how long a response waits for a reader that is behind. Resolvers give up after five seconds.
+const maxWait = 2 * time.Second
+
 // backlog measures for how long the queue has had waiting responses without a break.
 type backlog struct {
 	since atomic.Pointer[time.Time] // nil while the queue is empty
+
+	mu    sync.Mutex
+	timer *time.Timer // nil before the first response
 }
 
-// begin is called before a response is processed.
-func (b *backlog) begin() {
-	if b.since.Load() == nil {
-		now := time.Now()
-		b.since.Store(&now)
+// begin is called before a response is processed. Until the backlog ends, overdue is called at intervals of maxWait.
+func (b *backlog) begin(overdue func()) {
+	if b.since.Load() != nil {
+		return
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	now := time.Now()
+	b.since.Store(&now)
+	b.timer = time.AfterFunc(maxWait, func() {
+		b.mu.Lock()
+		defer b.mu.Unlock()
+		if b.since.Load() == &now {
+			overdue()
+			b.timer.Reset(maxWait)
+		}
+	})
+}
+
+// clear ends the backlog.
+func (b *backlog) clear() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.since.Swap(nil) != nil {
+		b.timer.Stop()
 	}
 }
 
@@ -30,7 +57,7 @@ func (b *backlog) end(queue *netlink.Listener) {
 		return err
 	})
 	if ready <= 0 {
-		b.since.Store(nil)
+		b.clear()
 	}
 }
 

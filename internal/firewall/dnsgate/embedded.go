@@ -46,13 +46,13 @@ func (a *Answers) openEmbedded() (err error) {
 // poll reads new entries from the log, and returns the node's copy of each logged response.
 func (e *embedded) poll() [][]byte {
 	e.log.drain()
-	return e.originals()
+	return e.originals(e.log)
 }
 
-// originals consumes the responses that were already read from the log, and returns the node's copy of each. A response
+// originals consumes the responses that were already read from a log, and returns the node's copy of each. A response
 // for the name of a container has no such copy, because Docker answers it itself.
-func (e *embedded) originals() (out [][]byte) {
-	for _, forwarded := range e.log.all() {
+func (e *embedded) originals(log *guardAnswers) (out [][]byte) {
+	for _, forwarded := range log.all() {
 		before := len(out)
 		for _, t := range e.taps {
 			out = append(out, t.originals(forwarded)...)

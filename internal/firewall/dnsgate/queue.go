@@ -79,6 +79,8 @@ type Answers struct {
 	// WriteOnExit, if set before Run, releases the queued responses if this process is killed. That also happens when
 	// Run ends.
 	WriteOnExit ExitWriter
+	// WriteOnStall, if set before Run, releases them if this process stops reading.
+	WriteOnStall ExitWriter
 
 	cfg       Config
 	sock      *netlink.Listener
@@ -86,6 +88,7 @@ type Answers struct {
 	guards    *guardAnswers // if nil, queued packets are trusted
 	inside    *guardAnswers // without guards, the log of the responses that are not queued
 	embedded  *embedded     // nil without Config.HostResolvers
+	unneeded  unneeded      // bound together with the queue
 	streams   dnspacket.Streams
 	fragments dnspacket.Fragments
 	verdict   []byte     // the message that sendVerdict fills in
@@ -141,6 +144,7 @@ func (a *Answers) openQueue() (err error) {
 	body := netlink.AppendAttribute(nfqHeader(), nfqVerdictHead, make([]byte, 8))
 	a.verdict = netlink.AppendMessage(nil, nfqVerdict, unix.NLM_F_REQUEST, 0, body)
 	a.bound.Store(a.sock)
+	a.openUnneeded()
 	return a.sock.Send(nfqResize(AnswersWaiting))
 }
 
@@ -174,30 +178,38 @@ func (a *Answers) Run(ctx context.Context, learn func(flow.Answer) error) error 
 	startReader := func(sock *netlink.Listener, buf []byte, take func([]byte)) {
 		readers.Go(func() error {
 			return sock.Run(ctx, buf, func(b []byte, lost error) {
+				isQueue := sock == a.sock
+				if isQueue { // before the lock, for which the response waits too
+					a.backlog.begin(a.releaseLate)
+					defer a.backlog.end(sock)
+					defer progress()
+				}
 				a.mu.Lock()
 				defer a.mu.Unlock()
-				defer progress()
-				if lost != nil {
+				if lost == nil {
+					take(b)
+				} else if isQueue || a.cfg.LogOnly {
 					a.overruns.Add(1)
-					return
 				}
-				take(b)
 			})
 		})
 	}
 	if !a.cfg.LogOnly {
-		startReader(a.sock, a.buf, func(b []byte) {
-			a.backlog.begin()
-			a.batch(b, learn)
-			a.backlog.end(a.sock)
+		startReader(a.sock, a.buf, func(b []byte) { a.batch(b, learn) })
+		defer a.backlog.clear()
+		defer a.entrustQueue(ctx)() // ctx ends with the readers
+	}
+	for _, log := range a.unneeded.logs() {
+		startReader(log.sock, log.buf, func(b []byte) {
+			log.batch(b)
+			a.learnUnneeded(learn)
 		})
 	}
-	if !a.cfg.LogOnly && a.WriteOnExit != nil {
-		var writer sync.WaitGroup
-		defer writer.Wait() // ctx ends with the readers
-		writer.Go(func() { a.WriteOnExit(ctx, a.duplicate, a.releaseMessage()) })
+	g := a.inside
+	if a.cfg.LogOnly && a.guards != nil {
+		g = a.guards
 	}
-	if g := cmp.Or(a.guards, a.inside); a.cfg.LogOnly && g != nil {
+	if g != nil {
 		startReader(g.sock, g.buf, func(b []byte) {
 			g.batch(b)
 			a.learnLogged(g.all(), learn)
@@ -206,7 +218,7 @@ func (a *Answers) Run(ctx context.Context, learn func(flow.Answer) error) error 
 	if e := a.embedded; a.cfg.LogOnly && e != nil {
 		startReader(e.log.sock, e.log.buf, func(b []byte) {
 			e.log.batch(b)
-			a.learnLogged(e.originals(), learn)
+			a.learnLogged(e.originals(e.log), learn)
 		})
 	}
 	if err := readers.Wait(); err != nil {
@@ -354,5 +366,5 @@ func (a *Answers) closeQueue() error {
 	}
 	a.bound.Store(nil)
 	_ = a.sock.Send(a.releaseMessage()) // it fails if Close was called before
-	return a.sock.Close()
+	return errors.Join(a.sock.Close(), a.unneeded.close())
 }

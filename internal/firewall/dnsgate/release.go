@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"math"
 	"os"
+	"sync"
 
 	"golang.org/x/sys/unix"
 
@@ -13,6 +14,18 @@ import (
 
 // ExitWriter has another process write a message to a socket when this process or ctx ends. It returns when ctx ends.
 type ExitWriter func(ctx context.Context, duplicate func() (*os.File, error), message []byte)
+
+// entrustQueue has another process release the waiting responses if this one cannot, until ctx ends.
+func (a *Answers) entrustQueue(ctx context.Context) (wait func()) {
+	var writers sync.WaitGroup
+	if a.WriteOnExit != nil {
+		writers.Go(func() { a.WriteOnExit(ctx, a.duplicate, a.releaseMessage()) })
+	}
+	if a.WriteOnStall != nil && !a.cfg.Closed {
+		writers.Go(func() { a.WriteOnStall(ctx, a.duplicate, nfqAcceptAll()) })
+	}
+	return writers.Wait
+}
 
 // releaseMessage returns the requests that give up the queue. The kernel drops the packets of a queue that loses its
 // reader, so they are accepted first. The requests have no effect once another socket has bound the queue.
@@ -63,4 +76,11 @@ func (a *Answers) duplicate() (socket *os.File, err error) {
 		return err
 	})
 	return socket, err
+}
+
+// releaseLate delivers the responses of a reader that is behind. A first packet may then be lost, but no lookup fails.
+func (a *Answers) releaseLate() {
+	if !a.cfg.Closed {
+		ReleaseWaiting(a)
+	}
 }

@@ -35,8 +35,7 @@ func StopQueue(a *Answers, learn func(flow.Answer) error) error {
 	CatchUp(a, learn)
 
 	err := a.closeQueue()
-	a.sock, a.buf, a.cfg.LogOnly = nil, nil, true
-	a.backlog.since.Store(nil)
+	a.sock, a.buf, a.unneeded, a.cfg.LogOnly = nil, nil, unneeded{}, true
 	if a.guards == nil && a.inside == nil {
 		err = errors.Join(err, a.openGuards())
 	}
@@ -49,6 +48,10 @@ func CatchUp(a *Answers, learn func(flow.Answer) error) {
 		a.inside.drain()
 		a.learnLogged(a.inside.all(), learn)
 	}
+	for _, log := range a.unneeded.logs() {
+		log.drain()
+	}
+	a.learnUnneeded(learn)
 	a.learnBypassed(learn)
 }
 

@@ -22,6 +22,7 @@ type shape struct {
 	deniesClients     bool
 	queuesDNS, closed bool // DNS responses are queued; queued responses are dropped if there is no reader
 	logsInside        bool
+	sorting           sorting
 	targetPorts       string // the result of Spec.targetPorts, as text
 	embedded          bool
 	noQueue           bool
@@ -64,6 +65,7 @@ func (spec Spec) shape() shape {
 	return shape{
 		targetPorts:    targetPorts,
 		logsInside:     spec.logsInside(),
+		sorting:        spec.sorting(),
 		groups:         groups,
 		mode:           spec.Mode,
 		egress:         spec.sideShape(policy.Egress),

@@ -62,13 +62,17 @@ func answersChain(spec Spec) *nft.Chain {
 	c := &nft.Chain{Name: "answers"}
 	c.Add("", OnLoopback(false), Accept())
 	wait := GoTo(queueChainName)
+	datagram := wait
+	if spec.sorting().enabled {
+		datagram = GoTo(sortChainName)
+	}
 	for _, s := range spec.ruleFamilies() {
 		from := s.Key(s.SrcAddr()).In("resolvers" + s.Digit())
 		request := s.Key(s.SrcAddr(), SrcPort("udp"), DstPort("udp"))
 		clients := "clients" + s.Digit()
-		c.Add("", udp(), request.In(clients), from, wait)
-		c.Add("", udp(), request.In(SpillPrefix+clients), from, wait)
-		c.Add("", udp(), portKey(DstPort("udp")).In(nftnames.PortsPrefix+clients), from, wait)
+		c.Add("", udp(), request.In(clients), from, datagram)
+		c.Add("", udp(), request.In(SpillPrefix+clients), from, datagram)
+		c.Add("", udp(), portKey(DstPort("udp")).In(nftnames.PortsPrefix+clients), from, datagram)
 		if spec.newConnectionsOnly(policy.Ingress) {
 			c.Add("", TCPLater(), from, wait)
 		} else {
@@ -110,10 +114,14 @@ func (g guard) answerLogChain() *nft.Chain {
 	for _, s := range g.ruleFamilies() {
 		from := s.Key(s.SrcAddr()).In("resolvers" + s.Digit())
 		for _, p := range []identity.Protocol{identity.TCP, identity.UDP} {
+			log := []nft.Clause{g.spec.answerLimit(), logAnswer(AnswerGroup(g.ifc))}
+			if p == identity.UDP && g.spec.sorting().enabled {
+				log = []nft.Clause{GoTo(sortChainName)}
+			}
 			sport := sourcePort53(nft.ProtocolNames[int(p)])
-			c.Add("", L4(p, ""), sport, from, g.spec.answerLimit(), logAnswer(AnswerGroup(g.ifc)))
+			c.Add("", append([]nft.Clause{L4(p, ""), sport, from}, log...)...)
 			for _, fromBackend := range s.fromTargetPorts(g.spec) {
-				c.Add("", append(fromBackend, IsL4(p), g.spec.answerLimit(), logAnswer(AnswerGroup(g.ifc)))...)
+				c.Add("", append(append(fromBackend, IsL4(p)), log...)...)
 			}
 		}
 	}
@@ -236,15 +244,21 @@ func (spec Spec) readsEmbedded() bool { return len(spec.HostResolvers) > 0 && sp
 // jumpToEmbedded adds the rule that sends the responses of [EmbeddedResolver] from the input chain to embeddedChain.
 func (spec Spec) jumpToEmbedded(input *nft.Chain) {
 	if spec.readsEmbedded() {
-		s := Family{V6: false}
-		from := s.Key(s.SrcAddr()).Is(EmbeddedResolver.String(), EmbeddedResolver.AsSlice())
-		input.Add("", OnLoopback(false), from, fromPort53(), JumpTo(embeddedChainName))
+		input.Add("", OnLoopback(false), fromEmbedded(), fromPort53(), JumpTo(embeddedChainName))
 	}
+}
+
+func fromEmbedded() nft.Clause {
+	s := Family{V6: false}
+	return s.Key(s.SrcAddr()).Is(EmbeddedResolver.String(), EmbeddedResolver.AsSlice())
 }
 
 // embeddedChain logs the responses of [EmbeddedResolver], and queues them like those of other resolvers.
 func embeddedChain(spec Spec) *nft.Chain {
 	c := &nft.Chain{Name: embeddedChainName}
+	if spec.sorting().enabled {
+		c.Add("", udp(), GoTo(sortChainName))
+	}
 	c.Add("", spec.answerLimit(), logAnswer(EmbeddedGroup))
 	if spec.queuesDNS() {
 		c.Add("", GoTo(queueChainName))

@@ -84,6 +84,7 @@ func (g guard) buildChains() []*nft.Chain {
 	}
 	if g.logsDNS() {
 		out = append(out, g.answerLogChain())
+		out = append(out, g.sortingChains()...)
 	}
 	if g.filters() || g.logsDNS() {
 		out = append(out, g.replyAllowedChain())

@@ -145,7 +145,7 @@ func (g guard) bridgedDNSTable() *nft.Table {
 			}
 		}
 	}
-	t.Chains = []*nft.Chain{responses, to}
+	t.Chains = append(g.sortingChains(), responses, to)
 	t.Sort()
 	return t
 }

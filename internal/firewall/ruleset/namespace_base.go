@@ -26,6 +26,7 @@ func buildNamespaceChains(spec Spec) []*nft.Chain {
 	}
 	if spec.readsInside() {
 		out = append(out, answersChain(spec), queueChain(spec))
+		out = append(out, spec.sortingChains()...)
 	}
 	if spec.readsEmbedded() {
 		out = append(out, embeddedChain(spec))

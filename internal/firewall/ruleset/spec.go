@@ -68,6 +68,9 @@ type Spec struct {
 	// HostResolvers are the DNS servers that Docker's embedded resolver queries from the node's namespace. If there are
 	// any, its responses are read too.
 	HostResolvers []netip.Addr
+	// LocalDomain is the domain of the names that the workload's cluster or engine answers itself. If it is set, responses
+	// that no rule can need are not queued.
+	LocalDomain string
 	// Queries restricts the names that the workload may look up.
 	Queries QueryFilter
 	// Hear makes the rules log DNS responses even if none are queued. The names in them label flows, and are used for
@@ -98,6 +101,7 @@ func (spec Spec) Equal(o Spec) bool {
 		spec.Redirected == o.Redirected &&
 		spec.Queries == o.Queries &&
 		spec.Hear == o.Hear &&
+		spec.LocalDomain == o.LocalDomain &&
 		spec.NoQueue == o.NoQueue &&
 		spec.NoCut == o.NoCut &&
 		spec.IPv6Later == o.IPv6Later &&

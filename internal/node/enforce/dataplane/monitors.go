@@ -62,6 +62,7 @@ func (w *workload) createMonitors() {
 	w.names.OnResponse = w.lookups.OnResponse
 	if dp.holder.client != nil {
 		w.names.WriteOnExit = dp.holder.client.WriteOnExit
+		w.names.WriteOnStall = dp.holder.client.WriteOnStall
 	}
 	w.tamper = tamper.New(w.scope, &dp.monitoring.tampering, tamperOwner{w})
 	w.usage = usage.New(w.scope, w.flowLog, usage.Sink{

@@ -24,10 +24,11 @@ import (
 // Tracker has the names of one workload. It implements [monitor.Monitor]. Like the methods of that interface,
 // Follow is for the goroutine of the workload; the others are safe for concurrent use.
 type Tracker struct {
-	OnResponse  func(response []byte) // if set before Follow, it is called with each DNS response
-	OnAlias     func(context.Context) // if set before Follow, it is called before a response with a new alias is delivered
-	Aliases     aliases.Table
-	WriteOnExit dnsgate.ExitWriter // nil without a holder
+	OnResponse func(response []byte) // if set before Follow, it is called with each DNS response
+	OnAlias    func(context.Context) // if set before Follow, it is called before a response with a new alias is delivered
+	Aliases    aliases.Table
+
+	WriteOnExit, WriteOnStall dnsgate.ExitWriter // nil without a holder
 
 	scope   monitor.Scope
 	changed func() // called when there are names to store

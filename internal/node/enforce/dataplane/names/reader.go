@@ -97,7 +97,7 @@ func (t *Tracker) open(ctx context.Context, ns *firewall.Namespace, spec firewal
 	t.scope.Warn("answers", warning)
 	a.Asked = t.Query
 	a.OnResponse = t.OnResponse
-	a.WriteOnExit = t.WriteOnExit
+	a.WriteOnExit, a.WriteOnStall = t.WriteOnExit, t.WriteOnStall
 	t.reader = &reader{Answers: a, cfg: cfg, allow: func(answer flow.Answer) error {
 		err := t.Allow(ns, answer)
 		t.scope.NetlinkErrors.Count(telemetry.NetlinkNames, err)
