@@ -19,16 +19,33 @@ import (
 	"sigs.k8s.io/yaml"
 )
 
-const apiServerURL = "https://127.0.0.1:6443"
-
 // An apiServer is a real kube-apiserver with etcd, on the sandbox's loopback. It has no controllers. Starting it costs
-// more than several stories, so they take turns on one, which ends with the sandbox.
+// more than several stories, so they take turns on a few, which end with the sandbox.
 type apiServer struct {
-	turn      sync.Mutex // held by the story that uses it
+	url       string
 	transport *http.Transport
 }
 
-var sharedAPIServer = sync.OnceValue(startAPIServer)
+// apiServers has the servers that no story uses.
+var apiServers = struct {
+	sync.Mutex
+	idle         chan *apiServer
+	started, max int
+}{idle: make(chan *apiServer, 16), max: 1}
+
+// borrowAPIServer returns an idle server. It starts one if it may, and waits otherwise.
+func borrowAPIServer() *apiServer {
+	apiServers.Lock()
+	defer apiServers.Unlock()
+	if len(apiServers.idle) > 0 || apiServers.started == min(apiServers.max, cap(apiServers.idle)) {
+		return <-apiServers.idle
+	}
+	s := startAPIServer(apiServers.started)
+	apiServers.started++
+	return s
+}
+
+func (s *apiServer) giveBack() { apiServers.idle <- s }
 
 // The users of the API server. The name of each is its token.
 const (
@@ -46,8 +63,9 @@ func kubeProgram(name string) string {
 	return name
 }
 
-func startAPIServer() *apiServer {
-	dir := scratch + "/apiserver"
+func startAPIServer(number int) *apiServer {
+	dir, port := fmt.Sprint(scratch, "/apiserver", number), 6443+number
+	etcd, etcdPeers := fmt.Sprint("http://127.0.0.1:", 2379+2*number), fmt.Sprint("http://127.0.0.1:", 2380+2*number)
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	must(err)
 	der, err := x509.MarshalECPrivateKey(key)
@@ -63,8 +81,9 @@ func startAPIServer() *apiServer {
 	defer log.Close()
 
 	for _, cmd := range []*exec.Cmd{
-		exec.Command(kubeProgram("etcd"), "--data-dir", dir+"/etcd", "--unsafe-no-fsync"),
-		exec.Command(kubeProgram("kube-apiserver"), "--etcd-servers=http://127.0.0.1:2379", "--bind-address=127.0.0.1",
+		exec.Command(kubeProgram("etcd"), "--data-dir", dir+"/etcd", "--unsafe-no-fsync",
+			"--listen-client-urls="+etcd, "--advertise-client-urls="+etcd, "--listen-peer-urls="+etcdPeers),
+		exec.Command(kubeProgram("kube-apiserver"), "--etcd-servers="+etcd, "--bind-address=127.0.0.1", fmt.Sprint("--secure-port=", port),
 			"--advertise-address=192.0.2.1", "--endpoint-reconciler-type=none", "--cert-dir="+dir,
 			"--service-cluster-ip-range=10.96.0.0/16,fd00:96::/112", "--authorization-mode=RBAC",
 			"--token-auth-file="+writeFile(dir+"/tokens.csv", []byte(tokens)), "--disable-admission-plugins=ServiceAccount",
@@ -76,7 +95,10 @@ func startAPIServer() *apiServer {
 	}
 
 	// The server signs its own certificate, and only this sandbox can reach it.
-	s := &apiServer{transport: &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}, MaxIdleConnsPerHost: 16}}
+	s := &apiServer{
+		url:       fmt.Sprint("https://127.0.0.1:", port),
+		transport: &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}, MaxIdleConnsPerHost: 16},
+	}
 	if !poll(3*patience, func() bool { return s.do(http.MethodGet, "/readyz", nil, nil) == nil }) {
 		text, _ := os.ReadFile(log.Name()) // only for the message
 		must(fmt.Errorf("the API server does not start: %s", text[max(0, len(text)-2000):]))
@@ -123,10 +145,17 @@ func (s *apiServer) putNamespaces() {
 
 // reset deletes what the last story left.
 func (s *apiServer) reset() {
-	for _, kind := range append([][2]string{{"v1", "Pod"}, {"v1", "Service"}, {"v1", "Event"}, {"v1", "Node"}, {"coordination.k8s.io/v1", "Lease"},
-		{nativeVersion, "ServiceGraph"}}, policyTypes...) {
+	for _, o := range s.list("v1", "Node") {
+		s.setFinalizers(o)
+	}
+	kinds := [][2]string{
+		{"v1", "Pod"}, {"v1", "Service"}, {"v1", "Event"}, {"v1", "Node"}, {"coordination.k8s.io/v1", "Lease"}, {nativeVersion, "ServiceGraph"},
+		{"discovery.k8s.io/v1", "EndpointSlice"}, {"admissionregistration.k8s.io/v1", "ValidatingWebhookConfiguration"},
+	}
+	for _, kind := range append(kinds, policyTypes...) {
 		for _, o := range s.list(kind[0], kind[1]) {
-			if namespace := o["metadata"].(object)["namespace"]; namespace != "kube-system" && namespace != "default" {
+			namespace := o["metadata"].(object)["namespace"]
+			if namespace != "kube-system" && namespace != "default" || kind[1] == "Pod" || kind[1] == "EndpointSlice" {
 				s.remove(o)
 			}
 		}
@@ -189,7 +218,7 @@ func (s *apiServer) do(method, path string, body, result any) error {
 	if method == http.MethodPatch {
 		contentType, path = "application/apply-patch+yaml", path+"?fieldManager=kubectl&force=true"
 	}
-	return exchange(&http.Client{Transport: asUser{s, deployUser}, Timeout: patience}, method, apiServerURL+path, contentType, content, result)
+	return exchange(&http.Client{Transport: asUser{s, deployUser}, Timeout: patience}, method, s.url+path, contentType, content, result)
 }
 
 func (s *apiServer) put(o object) {
@@ -201,6 +230,12 @@ func (s *apiServer) put(o object) {
 
 func (s *apiServer) remove(o object) {
 	must(s.do(http.MethodDelete, pathOf(o)+"?gracePeriodSeconds=0", nil, nil))
+}
+
+func (s *apiServer) setFinalizers(o object, finalizers ...string) {
+	client := &http.Client{Transport: asUser{s, deployUser}, Timeout: patience}
+	patch := toJSON(object{"metadata": object{"finalizers": finalizers}})
+	must(exchange(client, http.MethodPatch, s.url+pathOf(o), "application/merge-patch+json", patch, nil))
 }
 
 func (s *apiServer) list(version, kind string) []object {

@@ -235,15 +235,15 @@ func (p *player) execute(words ...string) *command {
 	var stdout, stderr bytes.Buffer
 	cmd := exec.CommandContext(ctx, program("bulkhead"), slices.Concat(words, []string{"-o", "json"})...)
 	cmd.Dir, cmd.Stdout, cmd.Stderr = p.dir, &stdout, &stderr
-	target := "BULKHEAD_SOCKET=" + p.terminal.socket()
+	machine, target := p.terminal.space, "BULKHEAD_SOCKET="+p.terminal.socket()
 	if p.kubernetes {
-		cmd.Args[0], target = "kubectl-bulkhead", "KUBECONFIG="+p.dir+"/kubeconfig"
+		cmd.Args[0], machine, target = "kubectl-bulkhead", p.outside, "KUBECONFIG="+p.dir+"/kubeconfig"
 	}
 	cmd.Env = append(frugal(), "HOME="+p.dir, target)
 	if p.team {
 		p.engine.(*cluster).awaitPublication(p.lastNews)
 	}
-	p.terminal.enter(cmd.Start)
+	machine.enter(cmd.Start)
 	p.watchWrites(c, cmd)
 	must(ctx.Err())
 	c.ended = time.Now()

@@ -15,6 +15,7 @@
 //	rewrite.go   how the user reorganizes them
 //	stream.go    the kinds of traffic that keep flowing
 //	events.go    what happens to the application
+//	nodes.go     what happens to the nodes of Kubernetes
 //	commands.go  what the user types
 //	laws.go      what must be true after each step
 //

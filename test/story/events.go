@@ -87,10 +87,10 @@ var events = []*action{
 
 	// The user types on this host.
 	{name: "login", args: "1|2", weight: 3, take: func(p *player, args []string) { p.terminal = p.hostNumbered(args[0]) },
-		draw: func(g *generator) []string { return g.only(len(g.hosts) > 1, "login "+g.pick("1", "2")) }},
+		draw: func(g *generator) []string { return g.only(g.hostCount > 1, "login "+g.pick("1", "2")) }},
 	// The hosts cannot gossip.
 	{name: "partition", weight: 6, take: func(p *player, _ []string) { p.partition(true) }, draw: func(g *generator) []string {
-		if len(g.hosts) == 1 {
+		if g.hostCount < 2 {
 			return nil
 		}
 		first, second := g.conflict()
@@ -305,7 +305,7 @@ func (p *player) useResolver([]string) {
 
 // partition stops or restores the gossip between the hosts. The calls of the application still pass.
 func (p *player) partition(cut bool) {
-	if len(p.hosts) < 2 || p.partitioned == cut {
+	if p.hostCount < 2 || p.partitioned == cut {
 		return
 	}
 	verb, rules := "heal", "delete table inet cut"

@@ -23,7 +23,7 @@ import (
 var (
 	budget     = flag.Duration("budget", 0, "begin new stories for this long, such as 30s or 10m (default: one story)")
 	shrinkTime = flag.Duration("shrink", 2*time.Minute, "shrink each new failure for at most this long")
-	workers    = flag.Int("workers", 3, "stories to play concurrently, besides one on a slow platform")
+	workers    = flag.Int("workers", 3, "stories to play concurrently")
 	only       = flag.String("platforms", "", "platforms to draw from, separated by commas (default: all)")
 	skip       = flag.String("skip", "", "checks, or laws such as law12, to leave out, separated by commas, so that a frequent fault hides no other")
 	favour     = flag.String("favour", "", "events and commands to draw more often, separated by commas")
@@ -66,16 +66,14 @@ func TestExplore(t *testing.T) {
 		return
 	}
 
-	// Stories take turns on one API server and one dockerd, so those get a worker of their own.
+	apiServers.max = *workers
 	var wg sync.WaitGroup
-	work := func(on []string) {
-		for len(on) > 0 && time.Now().Before(e.end) {
-			e.explore(on)
-		}
-	}
-	wg.Go(func() { work(filter(e.on, func(name string) bool { return platforms[name].slow })) })
 	for range *workers {
-		wg.Go(func() { work(filter(e.on, func(name string) bool { return !platforms[name].slow })) })
+		wg.Go(func() {
+			for time.Now().Before(e.end) {
+				e.explore(e.on)
+			}
+		})
 	}
 	wg.Wait()
 	summary, pairs := e.report.neverMet(e.on)

@@ -51,7 +51,9 @@ func generate(seed uint64, platform string) result {
 	s := story{platform: platform, kernel: drawKernel(seed)}
 	for _, o := range networkOptions {
 		var drawn bool
-		if o.podsOnly { // with other dice, so that the remaining draws of a seed are the same on all platforms
+		if o.clusterOnly {
+			drawn = platforms[platform].kubernetes && rand.New(rand.NewPCG(seed, 3)).Float64() < o.chance
+		} else if o.podsOnly { // with other dice, so that the remaining draws of a seed are the same on all platforms
 			drawn = !platforms[platform].compose && rand.New(rand.NewPCG(seed, 1)).Float64() < o.chance
 		} else {
 			drawn = d.chance(o.chance)
@@ -73,7 +75,7 @@ func generate(seed uint64, platform string) result {
 		g.setUp(take)
 
 		// Each story favours some actions and lacks others, which finds more than an even mix.
-		all := slices.Concat(events, commands)
+		all := drawnIn(g.platform)
 		var weights []int
 		for _, a := range all {
 			factor := []int{0, 1, 1, 4}[g.IntN(4)]
@@ -104,8 +106,19 @@ func generate(seed uint64, platform string) result {
 	})
 }
 
+// drawnIn returns the actions that the stories of a platform draw from.
+func drawnIn(p platform) []*action {
+	if p.kubernetes {
+		return allActions()
+	}
+	return slices.Concat(events, commands)
+}
+
 // setUp deploys an application and existing policies. Most stories then protect it, because that is where they get interesting.
 func (g *generator) setUp(take func(steps ...string)) {
+	if g.kubernetes {
+		take(slices.Repeat([]string{"add-node"}, []int{0, 1, 1, 1, 1, 2}[g.IntN(6)])...)
+	}
 	for _, part := range parts {
 		if steps := part.steps(g); g.chance(part.chance) && len(steps) > 0 {
 			g.met(part.name)
@@ -142,7 +155,7 @@ func (g *generator) conclude(take func(steps ...string)) {
 		return
 	}
 	take("keep-calling", "audit")
-	take(g.only(len(g.hosts) > 1, "login 1", "rewrite split", "rewrite "+g.pick("rename", "swap"))...)
+	take(g.only(g.hostCount > 1, "login 1", "rewrite split", "rewrite "+g.pick("rename", "swap"))...)
 	for range lastChanges {
 		take(g.pick(append(g.rollback(), "rewrite "+g.pick(rewriteNames...))...))
 	}

@@ -8,10 +8,12 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"net/netip"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"syscall"
+	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/internal/lab/bpfpath"
 )
@@ -62,12 +64,15 @@ type host struct {
 	client *http.Client
 	nri    *nriRuntime // nil if pods are attached otherwise
 
+	born     time.Time
+	borrowed [][]netip.Addr // of the pods that have the addresses of a former node
+
 	ruleHolder *exec.Cmd     // nil without the option holder
 	datapath   *bpfpath.Node // nil unless BPF programs route the pods
 }
 
 func newHost(dir string, number int, kernel string) *host {
-	h := &host{space: newSpace(false), number: number, kernel: kernel, dir: filepath.Join(dir, fmt.Sprint("n", number))}
+	h := &host{space: newSpace(false), number: number, kernel: kernel, born: time.Now(), dir: filepath.Join(dir, fmt.Sprint("n", number))}
 	must(os.MkdirAll(h.dir, 0o700))
 	h.config = object{
 		"node": h.name(), "socket": h.socket(), "stateDir": h.dir + "/state", "alertLog": "", "holder": "",

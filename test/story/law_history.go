@@ -226,7 +226,7 @@ func (k *checker) changesAreRecorded(r records) {
 			k.require(t.turn, "has-restore", slices.ContainsFunc(r.Changes, isRestore), "no change during %v; the history has %v", t.period, r.Changes)
 			continue
 		}
-		for _, h := range k.hosts {
+		for _, h := range filter(k.hosts, func(h *host) bool { return h.born.Before(t.began) }) {
 			isRow := func(row recordedChange) bool {
 				hasNumber := k.kubernetes || h != c.host || len(c.changes()) == 0 || slices.Contains(c.changes(), row.Number)
 				return row.Node == h.name() && hasNumber && t.overlaps(period{row.Time, row.Time})

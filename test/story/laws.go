@@ -27,6 +27,7 @@ var laws = []law{
 	{"with -n, a command reads and changes only that project, and the other end of a named call", (*checker).staysInProject},
 	{"during a step, a call whose verdict stays never gets the other one, a revoked connection ends, and no alert blames a container", (*checker).hasNoThirdState},
 	{"every call and change is in the history as it happened, or in a stated gap", (*checker).historyIsTrue},
+	{"after a node is added or replaced, every command decides as before, or names that node", func(*checker, *turn) {}}, // see law_nodes.go
 }
 
 // undoRestores is law 3.
@@ -226,6 +227,7 @@ func (k *checker) observedCallsPass(t *turn) {
 	}
 	k.upstreamsGetRules(t)
 	k.resolversStayWhole(t)
+	k.webhookStaysReachable(t)
 	for _, x := range sortedCalls(k.observed) {
 		passed, sent := t.sent[x]
 		v := t.after.verdicts[x]

@@ -10,10 +10,11 @@ import (
 
 // A networkOption changes the default network: a routed veth for each container, with a guard, and IPv4.
 type networkOption struct {
-	name     string
-	chance   float64
-	excludes string // an earlier option
-	podsOnly bool   // Compose lacks it
+	name        string
+	chance      float64
+	excludes    string // an earlier option
+	clusterOnly bool   // only Kubernetes has it
+	podsOnly    bool   // Compose lacks it
 	// wire runs when a container's veth exists, before Bulkhead is called. A datapath attaches its programs here.
 	wire func(w *world, p *pod)
 }
@@ -28,9 +29,10 @@ var networkOptions = []networkOption{
 	}},
 	{name: "bpf-packet", chance: 0.15, wire: wireBPF(bpfpath.Packet)},
 	{name: "bpf-socket", chance: 0.15, excludes: "bpf-packet", wire: wireBPF(bpfpath.Socket)},
-	{name: "nri", chance: 0.3, podsOnly: true}, // the chain lacks the plugin
-	{name: "holder", chance: 0.6},              // it keeps the tables and queues while the daemon is down
-	{name: "lossy", chance: 0.5},               // two hosts lose a fifth of the datagrams of their gossip
+	{name: "nri", chance: 0.3, podsOnly: true},        // the chain lacks the plugin
+	{name: "holder", chance: 0.6},                     // it keeps the tables and queues while the daemon is down
+	{name: "lossy", chance: 0.5},                      // two hosts lose a fifth of the datagrams of their gossip
+	{name: "managed", chance: 0.5, clusterOnly: true}, // see managed.go
 }
 
 // A family has the addresses of one IP version. The formats take the number of a host, and then that of a pod.
@@ -99,7 +101,7 @@ func (w *world) wireOutside() {
 	w.outside.ip(lines...)
 }
 
-// wireHost connects a host to the link, and routes the pods of all hosts.
+// wireHost connects a host to the link.
 func (w *world) wireHost(h *host) {
 	h.sysctl("ipv4/ip_forward", "1")
 	h.sysctl("ipv6/conf/all/forwarding", "1")
@@ -107,14 +109,8 @@ func (w *world) wireHost(h *host) {
 	outer := []string{fmt.Sprintf("link add %s type veth peer name up0 netns %d", h.name(), h.pid), "link set " + h.name() + " master hub up"}
 	inner := []string{"link set lo up", "link set up0 up"}
 	for _, f := range w.families() {
-		outer = append(outer, fmt.Sprintf("route add "+f.podRange+" via "+f.link, h.number, h.number))
 		inner = append(inner, fmt.Sprintf("addr add "+f.link+"/%d dev up0", h.number, f.linkBits),
 			fmt.Sprintf("route add %s via "+f.link, f.everything, outsideNumber))
-		for _, other := range w.hosts {
-			if other != h {
-				inner = append(inner, fmt.Sprintf("route add "+f.podRange+" via "+f.link, other.number, other.number))
-			}
-		}
 	}
 	w.outside.ip(outer...)
 	h.ip(inner...)

@@ -8,7 +8,7 @@ type platform struct {
 
 	compose    bool // services belong to Compose projects instead of namespaces
 	ownNetwork bool // the engine connects the containers, so there are no network options
-	slow       bool // it takes long to start, so its stories are longer, and one is played at a time
+	slow       bool // it takes long to start, so its stories are longer
 	kubernetes bool // it needs the programs of KUBE_BIN
 	team       bool // the user has the role edit in the main project, and nothing else
 	folder     bool // commands write to a folder, which is applied after each of them
@@ -21,9 +21,9 @@ var platforms = map[string]platform{
 	"two-hosts":      {weight: 2, newEngine: newCNIHost, hostCount: 2},
 	"dockerd":        {weight: 1, newEngine: newRealDocker, compose: true, ownNetwork: true, slow: true},
 
-	"kubernetes": {weight: 3, newEngine: newCluster, kubernetes: true, slow: true},
-	"team":       {weight: 1, newEngine: newCluster, kubernetes: true, slow: true, team: true},
-	"folder":     {weight: 2, newEngine: newCluster, kubernetes: true, slow: true, folder: true},
+	"kubernetes": {weight: 10, newEngine: newCluster, kubernetes: true, slow: true},
+	"team":       {weight: 3, newEngine: newCluster, kubernetes: true, slow: true, team: true},
+	"folder":     {weight: 5, newEngine: newCluster, kubernetes: true, slow: true, folder: true},
 }
 
 // An engine starts and stops the containers of a platform.

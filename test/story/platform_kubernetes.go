@@ -10,24 +10,24 @@ import (
 	"net/url"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"sigs.k8s.io/yaml"
-
-	"github.com/bulkhead-firewall/bulkhead/internal/testkit/podexec"
 )
 
-// A cluster is one node of Kubernetes. The API server is real, and the story plays the kubelet and the controllers.
+// A cluster is Kubernetes, which begins with one node. The API server is real, and the story plays the kubelets and the
+// controllers.
 type cluster struct {
 	cniHost
 	api     *apiServer
 	fronts  []*http.Server
+	daemons sync.Map          // the socket of each daemon whose machine runs, by the path for an exec in its pod
 	applied map[string]object // from the folder, by path
 }
 
 func newCluster(w *world) engine {
-	api := sharedAPIServer()
-	api.turn.Lock()
+	api := borrowAPIServer()
 	w.writes = make(chan write)
 	w.outsideFolder = map[string]bool{}
 	return &cluster{cniHost: cniHost{w, api}, api: api}
@@ -35,38 +35,28 @@ func newCluster(w *world) engine {
 
 func (c *cluster) prepare() {
 	c.api.reset()
-	h := c.w.hosts[0]
-	address := fmt.Sprintf(c.w.families()[0].link, h.number)
-	c.api.put(object{
-		"apiVersion": "v1", "kind": "Node", "metadata": object{"name": h.name()},
-		"status": object{"addresses": []object{{"type": "InternalIP", "address": address}}},
-	})
-	labels := object{"app.kubernetes.io/name": "bulkhead", "app.kubernetes.io/component": "daemon"}
-	c.api.put(object{
-		"apiVersion": "v1", "kind": "Pod", "metadata": object{"name": "bulkhead-node", "namespace": daemonNamespace, "labels": labels},
-		"spec": object{"nodeName": h.name(), "hostNetwork": true, "containers": []object{{"name": "bulkheadd", "image": "bulkhead"}}},
-		"status": object{
-			"phase": "Running", "conditions": []object{{"type": "Ready", "status": "True"}},
-			"containerStatuses": []object{{"name": "bulkheadd", "state": object{"running": object{}}}},
-		},
-	})
+	c.register(c.w.hosts[0])
+	c.putDaemonPod(c.w.hosts[0])
+	if c.w.isManaged() {
+		c.putAPIServerAddr()
+		c.registerWebhook()
+	}
 
 	user := adminUser
 	if c.w.team {
 		user = teamUser
 	}
-	c.front(user, c.w.dir+"/kubeconfig")
-	h.config["kubernetes"] = object{"kubeconfig": c.front(daemonUser, h.dir+"/kubeconfig"), "daemonSet": daemonNamespace + "/bulkhead"}
+	c.front(c.w.outside, user, c.w.dir+"/kubeconfig")
 }
 
-// front leads a port of the node to the API server, as one user, and writes a kubeconfig for it.
-func (c *cluster) front(user, kubeconfig string) string {
+// front leads a port of a machine to the API server, as one user, and writes a kubeconfig for it.
+func (c *cluster) front(machine *space, user, kubeconfig string) string {
 	var l net.Listener
-	c.w.hosts[0].enter(func() (err error) {
+	machine.enter(func() (err error) {
 		l, err = net.Listen("tcp", "127.0.0.1:0")
 		return err
 	})
-	target, err := url.Parse(apiServerURL)
+	target, err := url.Parse(c.api.url)
 	must(err)
 	proxy := &httputil.ReverseProxy{
 		Rewrite: func(r *httputil.ProxyRequest) { r.SetURL(target) }, Transport: asUser{c.api, user}, FlushInterval: -1,
@@ -79,8 +69,8 @@ func (c *cluster) front(user, kubeconfig string) string {
 	}
 
 	server := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if user == adminUser && strings.HasSuffix(r.URL.Path, "/exec") {
-			podexec.Serve(w, r, toolOfDaemon(), append(frugal(), "BULKHEAD_SOCKET="+c.w.hosts[0].socket()))
+		if user == adminUser && isExec(r) {
+			c.serveExec(w, r)
 			return
 		}
 		proxy.ServeHTTP(w, r)
@@ -161,7 +151,7 @@ func (c *cluster) commit(between func()) {
 	}
 }
 
-// settle waits until the daemon has the policies of the API server.
+// settle waits until the daemons have the policies of the API server.
 func (c *cluster) settle() {
 	essence := func(o object) string {
 		annotations, _ := o["metadata"].(object)["annotations"].(object)
@@ -175,8 +165,7 @@ func (c *cluster) settle() {
 	}
 	slices.Sort(want)
 
-	h := c.w.hosts[0]
-	synced := poll(patience, func() bool {
+	isSynced := func(h *host) bool {
 		var status struct{ Kubernetes struct{ Synced bool } }
 		var policies []struct{ Source, YAML string }
 		h.get("/v1/status", &status)
@@ -190,10 +179,13 @@ func (c *cluster) settle() {
 		}
 		slices.Sort(got)
 		return status.Kubernetes.Synced && slices.Equal(got, want)
-	})
-	if !synced {
-		must(fmt.Errorf("the daemon has the policies %s, want %s", got, want))
 	}
+	for _, h := range c.w.hosts {
+		if !poll(patience, func() bool { return isSynced(h) }) {
+			must(fmt.Errorf("the daemon of %s has the policies %s, want %s", h.name(), got, want))
+		}
+	}
+	c.w.startAgent()
 }
 
 // publishInterval is how often the daemons publish what teams can read.
@@ -212,5 +204,8 @@ func (c *cluster) close() {
 	for _, server := range c.fronts {
 		server.Close()
 	}
-	c.api.turn.Unlock()
+	if c.w.agent != nil {
+		c.w.agent.pods[0].close()
+	}
+	c.api.giveBack()
 }

@@ -24,8 +24,10 @@ type action struct {
 // actions has the actions that can be taken, by name.
 var actions = map[string]*action{}
 
+func allActions() []*action { return slices.Concat(events, commands, nodeEvents, managedEvents) }
+
 func init() {
-	for _, a := range slices.Concat(events, commands) {
+	for _, a := range allActions() {
 		if a.take != nil {
 			actions[a.name] = a
 		}
@@ -64,6 +66,8 @@ type player struct {
 	turns    int
 	past     []*pastTurn
 	lastNews time.Time // of the last turn that a team only sees after a delay
+
+	lastTurn time.Time // its end
 
 	keepsCalling bool     // see [player.change]
 	draining     *service // it has no listeners during a change
@@ -198,6 +202,7 @@ func (p *player) turn(verb string, happen func(t *turn)) *turn {
 	}
 	p.now = t.after
 	p.turns++
+	p.lastTurn = time.Now()
 	if t.command == nil || !t.before.same(t.after) {
 		p.lastNews = time.Now()
 	}

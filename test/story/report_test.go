@@ -59,7 +59,7 @@ func partNames(on []string) (names []string) {
 
 // drawnActions returns the names of the events and commands that the generator draws.
 func drawnActions() []string {
-	drawn := filter(slices.Concat(events, commands), func(a *action) bool { return a.weight > 0 })
+	drawn := filter(allActions(), func(a *action) bool { return a.weight > 0 })
 	return namesOf(drawn, func(a *action) string { return a.name })
 }
 

@@ -33,6 +33,7 @@ type world struct {
 	platform
 	engine  engine
 	network []string
+	kernel  string // see story.kernel
 	dir     string
 
 	outside *space
@@ -59,6 +60,14 @@ type world struct {
 	outsideFolder map[string]bool          // the projects with a policy that the folder lacks
 
 	stops map[string][]time.Time // of the pods with an address
+
+	numbered  int          // the highest number of a host so far
+	vacated   *host        // the last node that was deleted, while nobody has its address
+	nextAddrs []netip.Addr // of the next pod, if they are not from the range of its host
+
+	agent          *service // see managed.go
+	agentReached   bool     // it was allowed to call the webhook after the last turn
+	apiServerMoves int
 }
 
 // A service is one part of the application.
@@ -98,7 +107,7 @@ type pod struct {
 
 // open creates the machines of a story. Call close even if it fails.
 func (w *world) open(s story) {
-	w.platform, w.network = platforms[s.platform], s.network
+	w.platform, w.network, w.kernel = platforms[s.platform], s.network, s.kernel
 	var err error
 	w.dir, err = os.MkdirTemp(scratch, "story")
 	must(err)
@@ -115,7 +124,8 @@ func (w *world) open(s story) {
 	w.listen(w.outside, outsidePort)
 	w.zone.serve(w.outside, netip.AddrPortFrom(w.resolver, dnsPort))
 
-	for i := range max(w.hostCount, 1) {
+	w.numbered = max(w.hostCount, 1)
+	for i := range w.numbered {
 		w.hosts = append(w.hosts, newHost(w.dir, i+1, s.kernel))
 	}
 	for _, h := range w.hosts {
@@ -125,16 +135,23 @@ func (w *world) open(s story) {
 		}
 	}
 
+	w.routePods()
+
 	w.engine = w.newEngine(w)
 	w.engine.prepare()
 	for _, h := range w.hosts {
-		if w.has("nri") && !w.compose {
-			h.offerNRI()
-		}
-		if w.has("holder") {
-			h.startHolder()
-		}
+		w.prepareRuntime(h)
 		h.startDaemon()
+	}
+}
+
+// prepareRuntime starts what runs on a host before its daemon.
+func (w *world) prepareRuntime(h *host) {
+	if w.has("nri") && !w.compose {
+		h.offerNRI()
+	}
+	if w.has("holder") {
+		h.startHolder()
 	}
 }
 
@@ -206,6 +223,12 @@ func (w *world) startPod(s *service) error {
 	}
 	for _, f := range w.families() {
 		p.addrs = append(p.addrs, netip.MustParseAddr(fmt.Sprintf(f.pods, s.host.number, slot)))
+	}
+
+	if w.nextAddrs != nil {
+		p.addrs, w.nextAddrs = w.nextAddrs, nil
+		s.host.borrowed = append(s.host.borrowed, p.addrs)
+		w.routePods()
 	}
 
 	err := w.engine.start(p)
@@ -289,7 +312,7 @@ func (w *world) settle() {
 				return false
 			}
 		}
-		return len(w.hosts) == 1 || w.hosts[0].intent() == w.hosts[1].intent()
+		return !slices.ContainsFunc(w.hosts[1:], func(h *host) bool { return h.intent() != w.hosts[0].intent() })
 	}
 	if !poll(patience, agree) {
 		must(fmt.Errorf("the daemons do not agree on policies, modes and pods: got %q, want %q", got, want))
@@ -312,7 +335,8 @@ func (w *world) podsKnownTo(h *host) (pods []string, confirmed bool) {
 
 	confirmed = true
 	for _, l := range workloads {
-		if strings.HasPrefix(l.Service, daemonNamespace+"/") || !w.compose && len(l.Ports) == 0 { // ports come with the Pod object
+		namespace, _, _ := strings.Cut(l.Service, "/")
+		if namespace == daemonNamespace || namespace == agentNamespace || !w.compose && len(l.Ports) == 0 { // ports come with the Pod object
 			continue
 		}
 		pods = append(pods, l.Service+" "+l.Name)

@@ -1,0 +1,98 @@
+package story
+
+import (
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+)
+
+// decisions are the results of the commands that rest on what the nodes have observed, by command.
+type decisions map[string]decision
+
+type decision struct {
+	essence string // the same for equal decisions
+	output  string
+}
+
+// acrossReplacement changes the nodes, and checks law 13. It is not checked in every turn, because it needs commands
+// that run before.
+func (p *player) acrossReplacement(verb, node string, happen func(t *turn)) {
+	if p.keepsCalling {
+		p.repeatCalls() // what those calls teach is no effect of the replacement
+	}
+	before := p.decisions()
+	t := p.change(verb, func(t *turn) {
+		happen(t)
+		p.lastNews = t.began
+	})
+	if t.refused != nil {
+		return
+	}
+
+	var after decisions
+	var differing []string
+	poll(patience/2, func() bool { // the other nodes take over its state when they notice
+		after = p.decisions()
+		differing = filter(slices.Sorted(maps.Keys(before)), func(command string) bool {
+			namesNode := node != "" && command != "alerts" && mentions(after[command].output, node)
+			return after[command].essence != before[command].essence && !namesNode
+		})
+		return len(differing) == 0
+	})
+	p.checkLaw(13, func(k *checker) {
+		k.applied = true
+		for _, command := range differing {
+			k.require(t, "same-"+strings.ReplaceAll(command, " ", ""), false,
+				"%s decides:\n%s\nwant as before:\n%s", command, after[command].essence, before[command].essence)
+		}
+	})
+}
+
+// decisions runs those commands. None of them changes anything.
+func (p *player) decisions() decisions {
+	out := decisions{}
+	run := func(name string, essence func(*command) string, words ...string) {
+		c := p.execute(words...)
+		out[name] = decision{essence(c), c.stdout + c.stderr}
+	}
+
+	protect := []string{"protect", "--dry-run", "--accept", risks, "-n", projects[0]}
+	run("protect", planOf, protect...)
+	run("protect --lookups", planOf, append(protect, "--lookups")...)
+	if !p.team {
+		run("alerts", fieldOf("id"), "alerts")
+		run("policy history", fieldOf("number"), "policy", "history")
+	}
+	return out
+}
+
+// planOf returns what a run of protect would do and ask.
+func planOf(c *command) string {
+	lines := []string{fmt.Sprint("exit code ", c.code, ", done ", c.Done)}
+	for _, s := range c.Steps {
+		lines = append(lines, fmt.Sprint("step ", s.Action, s.Services, " ", string(toJSON(s.Effect))))
+	}
+	for _, q := range c.Questions {
+		lines = append(lines, "question "+q.ID)
+	}
+	for _, e := range c.Denials {
+		lines = append(lines, fmt.Sprint("denial ", e.Client, " ", e.Server, " ", e.Protocol, " ", e.Port))
+	}
+	slices.Sort(lines)
+	return strings.Join(lines, "\n")
+}
+
+// fieldOf returns a function that reduces the rows of a list to one of their fields.
+func fieldOf(key string) func(*command) string {
+	return func(c *command) string {
+		var rows []map[string]json.RawMessage
+		if json.Unmarshal([]byte(c.stdout), &rows) != nil {
+			return c.outcome()
+		}
+		values := namesOf(rows, func(row map[string]json.RawMessage) string { return string(row[key]) })
+		slices.Sort(values)
+		return strings.Join(slices.Compact(values), " ")
+	}
+}
