@@ -82,7 +82,7 @@ func measureGroup() {
 	addServerRoutes()
 
 	title := fmt.Sprintf("egress Deny for an AddressGroup of %s CIDRs, %d local pods", thousands(groupCIDRs), local)
-	addBefore := n.addCost()
+	addBefore := n.addCost("without a group")
 	time.Sleep(time.Second) // until the kernel has freed the rules of those pods
 	kernel := n.kernelMiB()
 	resident := anonymousMiB(n.daemon)
@@ -91,16 +91,16 @@ func measureGroup() {
 		n.kernelMiB()-kernel, anonymousMiB(n.daemon)-resident, load.Seconds())
 	n.verifyBlocklist()
 
-	change := n.medianCost(func() { n.applyFiles(groupFile(groupCIDRs, c.next()%100)) })
+	change := n.meanCost("a group from a file", func() { n.applyFiles(groupFile(groupCIDRs, c.next()%100)) }, nil)
 	row("CPU to replace ten of its CIDRs with `bulkhead apply`", "%s", ms(change))
 	row("memory after seven such changes", "%.0f MiB more in the daemon", anonymousMiB(n.daemon)-resident)
-	row("CPU for an ADD with that group", "%s, without it %s", ms(n.addCost()), ms(addBefore))
+	row("CPU for an ADD with that group", "%s, without it %s", ms(n.addCost("with a group")), ms(addBefore))
 	row(fmt.Sprintf("time for a packet with that group, relative to one of %d CIDRs", state.LargeGroup), "%s", n.groupPacketRatio())
 
 	must(n.client.Apply(context.Background(), api.ApplyRequest{Do: api.DoDelete, Files: []api.File{groupFile(10, 0)}}))
 	n.cost(func() { c.put(groupObject(0)) })
 	n.verifyBlocklist()
-	change = n.medianCost(func() { c.put(groupObject(c.next() % 100)) })
+	change = n.meanCost("a group from the API", func() { c.put(groupObject(c.next() % 100)) }, nil)
 	row("CPU to replace ten of its CIDRs in the Kubernetes API", "%s", ms(change))
 }
 

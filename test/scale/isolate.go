@@ -3,9 +3,9 @@ package main
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
-	"math"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -38,8 +38,8 @@ func init() { runtime.LockOSThread() }
 
 func isIsolated() bool { return os.Getenv(envDir) != "" && os.Getpid() == 1 }
 
-// runIsolated runs a case as the first process of new namespaces, which writes its rows to out.
-func runIsolated(ctx context.Context, name, baseline string, out io.Writer) ([]sample, error) {
+// runIsolated runs a case as the first process of new namespaces, which writes its rows to out. The caller has the turn.
+func runIsolated(ctx context.Context, name, baseline string, out io.Writer, t turn) ([]sample, error) {
 	bin, err := lab.FindBin("")
 	if err != nil {
 		return nil, err
@@ -60,19 +60,23 @@ func runIsolated(ctx context.Context, name, baseline string, out io.Writer) ([]s
 	}
 	cmd := exec.CommandContext(ctx, "/proc/self/exe", name)
 	cmd.Env = append(os.Environ(), envDir+"="+dir, envCgroup+"="+cgroup, envCPUCgroup+"="+cpu, envBin+"="+bin)
-	samples, err := os.Create(filepath.Join(dir, "samples"))
+	ends, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
 		return nil, err
 	}
-	defer samples.Close()
+	ours, theirs := os.NewFile(uintptr(ends[0]), "samples"), os.NewFile(uintptr(ends[1]), "samples")
+	defer ours.Close()
 	cmd.Stdout = out
 	cmd.Stderr = os.Stderr
-	cmd.ExtraFiles = []*os.File{samples}
+	cmd.ExtraFiles = []*os.File{theirs}
 	cmd.SysProcAttr = &syscall.SysProcAttr{Cloneflags: unix.CLONE_NEWNET | unix.CLONE_NEWPID, Unshareflags: unix.CLONE_NEWNS, Pdeathsig: unix.SIGKILL}
-	if err := cmd.Run(); err != nil {
+	runtime.LockOSThread() // the signal is sent when the thread that started the case ends
+	defer runtime.UnlockOSThread()
+	if err := errors.Join(cmd.Start(), theirs.Close()); err != nil {
 		return nil, err
 	}
-	return readSamples(io.NewSectionReader(samples, 0, math.MaxInt64))
+	samples, err := readSamples(ours, t)
+	return samples, errors.Join(err, cmd.Wait())
 }
 
 // makeCgroup creates a cgroup below that of this process. It returns "" without cgroup v1, because in v2 a

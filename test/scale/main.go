@@ -62,7 +62,9 @@ func main() {
 	if *baseline == "" {
 		runEach(flag.Args(), "| measurement | result |\n|---|---|", func(name string) error {
 			log.Printf("running %s", name)
-			_, err := runIsolated(ctx, name, "", os.Stdout)
+			t := newTurn()
+			t.take()
+			_, err := runIsolated(ctx, name, "", os.Stdout, t)
 			return err
 		})
 		return
@@ -74,7 +76,7 @@ func main() {
 	if *pairs < 1 || slices.ContainsFunc(names, func(name string) bool { return !slices.Contains(comparableCases, name) }) {
 		log.Fatalf("a comparison needs at least one pair, and cases of %v", comparableCases)
 	}
-	const header = "| measurement | baseline | this checkout | median ratio (lowest–highest) |\n|---|---|---|---|"
+	const header = "| measurement | baseline | this checkout | ratio of the means (95 % interval) |\n|---|---|---|---|"
 	runEach(names, header, func(name string) error { return compareCase(ctx, name, must(filepath.Abs(*baseline)), *pairs) })
 }
 

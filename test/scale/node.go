@@ -81,6 +81,9 @@ func (n *node) spawn(name string, args ...string) *exec.Cmd {
 	defer output.Close()
 	cmd := exec.Command(program(name), args...)
 	cmd.Env, cmd.Stdout, cmd.Stderr = append([]string{}, n.env...), output, output
+	if name == "bulkheadd" {
+		cmd.Env = append(cmd.Env, traceCollections)
+	}
 	check(cmd.Start())
 	return cmd
 }

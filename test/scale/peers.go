@@ -21,10 +21,11 @@ func measurePeers(s shape, local int) {
 	title := fmt.Sprintf("`%s`, %d local pods of 5,000", s.name, local)
 	churn := n.churnCost(title)
 	unrelated := n.unrelatedCost(title)
+	add := n.addCost(title)
 	n.reportMemory(title)
 	row("CPU per replaced peer: "+title, "%s", churn)
 	row("CPU for an unrelated object: "+title, "%s", unrelated)
-	row("CPU for an ADD: "+title, "%s", recordCPU("CPU for an ADD: "+title, n.addCost()))
+	row("CPU for an ADD: "+title, "%s", ms(add))
 }
 
 // measurePodRanges measures the widest policy in a cluster whose Node objects have the ranges of their pods.
@@ -33,9 +34,9 @@ func measurePodRanges() {
 	n.addPods(110)
 	n.apply(allNamespaces)
 	const title = "`all` with pod ranges, 110 local pods of 5,000"
-	churn := n.medianCost(func() { n.cluster.replacePod(n.cluster.next() % homePods) })
+	churn := n.meanCost("CPU per replaced peer: "+title, func() { n.cluster.replacePod(n.cluster.next() % homePods) }, nil)
 	n.reportMemory(title)
-	row("CPU per replaced peer: "+title, "%s", recordCPU("CPU per replaced peer: "+title, churn))
+	row("CPU per replaced peer: "+title, "%s", ms(churn))
 }
 
 // measureLarge measures a cluster of 50,000 pods.
@@ -55,7 +56,7 @@ func measureLarge() {
 	row("CPU for a start: no policy, "+title, "first start %.1f s, restart %.1f s", first.Seconds(), restart.Seconds())
 
 	n.apply(tenPeers)
-	narrow := n.addCost()
+	narrow := n.addCost("`narrow`, " + title)
 	n.apply(prodNamespaces)
 	churn := n.churnCost("`prod`, " + title)
 	unrelated := n.unrelatedCost("`prod`, " + title)
@@ -67,42 +68,39 @@ func measureLarge() {
 	n.restart()
 	n.reportMemory("restart under `prod`, " + title)
 	n.apply(allNamespaces)
-	blocks := n.addCost()
+	blocks := n.addCost("`all` with `podBlocks`, " + title)
 	row("CPU for an ADD: `all` with `podBlocks`, "+title, "%s, %.1f× the %s of `narrow`", ms(blocks), blocks.Seconds()/narrow.Seconds(), ms(narrow))
 }
 
 // churnCost replaces peers of all local pods, and compares the daemon's CPU time with the floor for the same number
 // of transactions. The floor is measured between the replacements, under the same load.
 func (n *node) churnCost(title string) string {
-	const replaced = 15
 	floor, before := newFloor(len(n.pods)+1, homePods), n.transactions()
-	var daemon, transaction []time.Duration
-	for i := range replaced {
-		daemon = append(daemon, n.cost(func() { n.cluster.replacePod(i * homePods / replaced) }))
-		transaction = append(transaction, (floor.round()+floor.round())/2)
-	}
-	count := (n.transactions() - before + replaced/2) / replaced
+	var transaction []time.Duration
+	daemon := n.meanCost("CPU per replaced peer: "+title,
+		func() { n.cluster.replacePod(len(transaction) * homePods / costSamples) },
+		func() { transaction = append(transaction, (floor.round()+floor.round())/2) })
+	count := (n.transactions() - before + costSamples/2) / costSamples
 	kernel := median(transaction) * time.Duration(count)
 	n.verify()
-	cpu := recordCPU("CPU per replaced peer: "+title, median(daemon))
-	return fmt.Sprintf("%s, %.1f× the kernel's %s for %d transactions", cpu, median(daemon).Seconds()/kernel.Seconds(), ms(kernel), count)
+	return fmt.Sprintf("%s, %.1f× the kernel's %s for %d transactions", ms(daemon), daemon.Seconds()/kernel.Seconds(), ms(kernel), count)
 }
 
 func (n *node) unrelatedCost(title string) string {
 	c := n.cluster
-	service := n.medianCost(func() { i := c.next(); c.put(serviceObject("team21", fmt.Sprint("new", i), i)) })
-	node := n.medianCost(func() { i := c.next(); c.put(nodeObject(fmt.Sprint("new", i), i)) })
-	return fmt.Sprintf("Service %s, Node %s",
-		recordCPU("CPU for an unrelated Service: "+title, service), recordCPU("CPU for an unrelated Node: "+title, node))
+	addService := func() { i := c.next(); c.put(serviceObject("team21", fmt.Sprint("new", i), i)) }
+	addNode := func() { i := c.next(); c.put(nodeObject(fmt.Sprint("new", i), i)) }
+	service := n.meanCost("CPU for an unrelated Service: "+title, addService, nil)
+	node := n.meanCost("CPU for an unrelated Node: "+title, addNode, nil)
+	return fmt.Sprintf("Service %s, Node %s", ms(service), ms(node))
 }
 
-// addCost measures the start of a pod, and removes the new pods afterwards.
-func (n *node) addCost() time.Duration {
+// addCost measures the start of one more pod.
+func (n *node) addCost(title string) time.Duration {
 	before := len(n.pods)
-	cost := n.medianCost(func() { n.addPods(1) })
-	for _, p := range n.pods[before:] {
-		n.stopPod(p)
-	}
-	n.pods = n.pods[:before]
-	return cost
+	return n.meanCost("CPU for an ADD: "+title, func() { n.addPods(1) }, func() {
+		n.stopPod(n.pods[before])
+		n.pods = n.pods[:before]
+		n.settle()
+	})
 }

@@ -49,8 +49,10 @@ func (n *node) kernelMiB() float64 {
 	if cgroup := os.Getenv(envCgroup); cgroup != "" {
 		return figure(filepath.Join(cgroup, "memory.kmem.usage_in_bytes"), "") / mib
 	}
-	return figure("/proc/meminfo", "SUnreclaim:")/1024 - n.kernelBefore
+	return slabMiB() - n.kernelBefore
 }
+
+func slabMiB() float64 { return figure("/proc/meminfo", "SUnreclaim:") / 1024 }
 
 func (n *node) reportMemory(title string) {
 	peak := n.peakMiB()
@@ -97,14 +99,30 @@ func (n *node) cost(action func()) time.Duration {
 	return n.cpu() - before
 }
 
-// medianCost repeats cost, because a periodic task or a garbage collection may fall into a sample.
-func (n *node) medianCost(action func()) time.Duration {
-	samples := make([]time.Duration, 7)
-	for i := range samples {
-		samples[i] = n.cost(action)
+// costSamples is the number of samples of a CPU time. A garbage collection falls into some of them, and is part of the cost.
+const costSamples = 32
+
+// meanCost repeats cost, and records the samples under a name. between, if not nil, runs after each of them.
+func (n *node) meanCost(name string, action, between func()) time.Duration {
+	var sum time.Duration
+	for range costSamples {
+		n.takeTurns()
+		before := collections()
+		cost := n.cost(action)
+		sum += cost
+		send(sample{name, cost.Seconds() * 1000, "ms", collections() - before})
+		if between != nil {
+			between()
+		}
 	}
-	return median(samples)
+	return sum / costSamples
 }
+
+// collections returns the number of garbage collections so far; see traceCollections.
+func collections() int { return bytes.Count(must(os.ReadFile(workFile("log"))), []byte("\ngc ")) }
+
+// traceCollections makes a Go program print a line for each collection.
+const traceCollections = "GODEBUG=gctrace=1"
 
 func median[T cmp.Ordered](samples []T) T {
 	slices.Sort(samples)
@@ -112,9 +130,3 @@ func median[T cmp.Ordered](samples []T) T {
 }
 
 func ms(d time.Duration) string { return fmt.Sprintf("%.1f ms", d.Seconds()*1000) }
-
-// recordCPU records a CPU time for a comparison, and formats it.
-func recordCPU(name string, d time.Duration) string {
-	record(name, d.Seconds()*1000, "ms")
-	return ms(d)
-}
