@@ -2,8 +2,7 @@
 // returns what a burst of work has left behind.
 //
 // By default Go lets the heap double between collections. In a large cluster most of the heap is the workloads of other
-// nodes, so every node would need that memory twice. The rest of the heap may still double, as long as the whole grows
-// by at most half.
+// nodes, so every node would need that memory twice. The rest of the heap may still double.
 package heaplimit
 
 import (
@@ -19,9 +18,6 @@ const (
 	bytesPerWorkload = 1400
 	// minPercent is the least growth, which limits the CPU time of the collector to five times its default.
 	minPercent = 20
-	// maxPercent is the most growth. Objects that outlive a burst of work are scattered over the heap of that time, and
-	// keep its spans resident, so a lower peak also saves memory at rest.
-	maxPercent = 50
 )
 
 // Start adjusts the garbage collector after each collection until ctx ends. It does nothing if the environment sets GOGC.
@@ -39,5 +35,5 @@ func Start(ctx context.Context, workloads func() int) {
 // percent returns the value of GOGC that lets only the changing part of the heap double. live is the size of the heap,
 // and stable the size of the part that does not change.
 func percent(live, stable int64) int {
-	return int(min(max(100-100*stable/max(live, 1), minPercent), maxPercent))
+	return int(max(100-100*stable/max(live, 1), minPercent))
 }
