@@ -1,6 +1,7 @@
 package dataplane
 
 import (
+	"maps"
 	"net/netip"
 	"slices"
 	"sync"
@@ -33,7 +34,7 @@ type recentChanges struct {
 
 type recentChange struct {
 	began, ended time.Time       // ended is zero while it applies
-	enforced     [2]policy.Sides // before and after
+	enforced     [2]policy.Sides // before and after, without the peers that the change leaves alone
 	unknown      bool            // the rules before it were another daemon's, so any verdict may differ
 }
 
@@ -45,11 +46,41 @@ func (c *recentChanges) begin(before, after firewall.Spec) (end func()) {
 			change.enforced[i] = spec.Sides
 		}
 	}
+	was, is := &change.enforced[0], &change.enforced[1]
+	reduceToDifference(&was.Egress, &is.Egress)
+	reduceToDifference(&was.Ingress, &is.Ingress)
 	c.add(change)
 	return func() {
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		change.ended = time.Now()
+	}
+}
+
+// maxReducedEntries limits the difference to which two sides are reduced. A larger one is rare, and costs more to extract.
+const maxReducedEntries = 64
+
+// reduceToDifference removes the entries of the peers for which two sides have the same. The verdicts then still differ for
+// exactly the same calls, and a list of thousands of peers is not retained for one that was replaced.
+func reduceToDifference(before, after *policy.Side) {
+	sameKind := before.Isolated == after.Isolated && slices.Equal(before.Names, after.Names)
+	if !sameKind || before.Entries.DiffersByMore(after.Entries, maxReducedEntries) || !before.Denied.Equal(after.Denied) {
+		return
+	}
+	removed, added := before.Entries.Diff(after.Entries)
+	differing := append(removed, added...)
+
+	for _, side := range []*policy.Side{before, after} {
+		kept := map[policy.Entry]bool{}
+		for _, changed := range differing {
+			for e := range side.Entries.Around(changed.Peer.Addr()) {
+				kept[e] = true
+			}
+			for e := range side.Entries.Within(changed.Peer) {
+				kept[e] = true
+			}
+		}
+		side.Entries = policy.ListOf(slices.Collect(maps.Keys(kept))...)
 	}
 }
 

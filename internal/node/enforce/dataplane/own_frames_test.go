@@ -1,13 +1,17 @@
 package dataplane
 
 import (
+	"math/rand/v2"
 	"net/netip"
+	"slices"
 	"testing"
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/firewall"
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/firewall/ruleset"
+	"github.com/bulkhead-firewall/bulkhead/internal/testkit/testseed"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -61,6 +65,39 @@ func TestFramesOfTakeover(t *testing.T) {
 		}
 		if w.causedByChange(&whileDown) {
 			t.Errorf("the rules differed: %t; got an excuse for a frame from before the change", differed)
+		}
+	}
+}
+
+func TestReducedSidesDifferForTheSameCalls(t *testing.T) {
+	dice := rand.New(rand.NewPCG(testseed.Get(t), 0))
+	addr := func(n int) netip.Addr { return netip.AddrFrom4([4]byte{10, 0, 0, byte(n)}) }
+	entries := func(n int) (out []policy.Entry) {
+		for range n {
+			peer, port := netip.PrefixFrom(addr(dice.IntN(64)), 32-dice.IntN(4)*dice.IntN(2)).Masked(), uint16(80+dice.IntN(2))
+			out = append(out, policy.Entry{Peer: peer, Protocol: identity.TCP, Port: port, EndPort: port})
+		}
+		return out
+	}
+	differ := func(sides [2]policy.Side, call ruleset.Access) bool {
+		return ruleset.NewSidePermissions(sides[0]).Allows(call) != ruleset.NewSidePermissions(sides[1]).Allows(call)
+	}
+
+	for range 200 {
+		var whole [2]policy.Side
+		common, denied := entries(20), policy.ListOf(entries(1)...)
+		for i := range whole {
+			whole[i] = policy.Side{Isolated: true, Entries: policy.ListOf(slices.Concat(common, entries(dice.IntN(3)))...), Denied: denied}
+		}
+		reduced := whole
+		reduceToDifference(&reduced[0], &reduced[1])
+		if reduced[0].Entries.Len() >= len(common) {
+			t.Fatalf("%v is not reduced", whole)
+		}
+		for n := range 128 {
+			if call := (ruleset.Access{Peer: addr(n / 2), Proto: identity.TCP, Port: uint16(80 + n%2)}); differ(reduced, call) != differ(whole, call) {
+				t.Fatalf("%v: %v and its reduction %v disagree", call, whole, reduced)
+			}
 		}
 	}
 }
