@@ -33,7 +33,15 @@ func (dp *Manager) Add(record store.Workload) (_ Workload, known bool, err error
 func (dp *Manager) Activate(ctx context.Context, added Workload, before uint64) (awaitPeers func(context.Context), err error) {
 	w := added.internal()
 	applied := w.requestSync("attach")
-	waitForPeers := startSync("peer "+w.String(), dp.affectedWorkloads(before))
+
+	// Those rules have the workload itself as a peer already, so the ADD does not wait for its next reconcile. That mostly
+	// adds the rules for IPv6, which is dropped until then.
+	peers := dp.affectedWorkloads(before)
+	if i := slices.Index(peers, w); i >= 0 {
+		peers = slices.Delete(peers, i, i+1)
+		w.schedule("attach")
+	}
+	waitForPeers := startSync("peer "+w.String(), peers)
 	dp.backends.Start()
 	err = w.await(ctx, applied)
 	if errors.Is(err, errDeferred) || errors.Is(err, errUnreadable) {
