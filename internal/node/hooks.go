@@ -88,8 +88,9 @@ func (n *Node) connectChanges() {
 
 	n.Protection.Connect(n.Dataplane.ActiveRules)
 	if n.Cluster != nil {
-		n.Hub.Connect(n.Cluster)
+		n.Hub.Connect(n.Cluster.Transport())
 	}
+	n.Hub.ConnectKubernetes(n.Kubernetes.RemovesNode)
 	n.Outage.Connect(outage.Hooks{
 		Publish:    n.Cluster.PublishEarlier,
 		Published:  n.Cluster.WorkloadsOf,

@@ -31,7 +31,10 @@ type Object struct {
 	Endpoints Endpoints
 	Policy    string // YAML, without the status and the metadata that the API server maintains
 
-	Made time.Time // creation time of a Node
+	// These fields are set only for a Node.
+	Made    time.Time // its creation time
+	Machine string    // changes when the object is created again, and when its machine is reinstalled or boots
+	Leaving bool      // it is being deleted, or a taint announces the end of its machine
 
 	// These fields are set only for Bulkhead's own kinds, and are not part of Data.
 	Generation      int64
@@ -133,14 +136,19 @@ func readTrimmed(kind Kind, order []string, decode func(into any) error) (*item,
 		spec := corev1.NodeSpec{PodCIDR: t.Spec.PodCIDR, PodCIDRs: t.Spec.PodCIDRs}
 		o.Node, o.Wrong = kube.Node(&corev1.Node{ObjectMeta: m, Spec: spec, Status: corev1.NodeStatus{Addresses: t.Status.Addresses}})
 		o.Made = t.Metadata.Made
+		o.Machine = strings.Join([]string{t.Metadata.UID, t.Status.NodeInfo.MachineID, t.Status.NodeInfo.BootID}, "/")
+		o.Leaving = !t.Metadata.Deleted.IsZero() || len(t.Spec.Taints) > 0
 	case Services:
 		s := t.service(m)
 		o.Service, o.Wrong = kube.Service(&s)
 	}
-	// Data omits the metadata that changes without affecting policies, and has a creation time only for a Node.
+	// Data omits the metadata that changes without affecting policies, and has times only for a Node.
 	t.Metadata.ResourceVersion = ""
 	t.Metadata.Generation = 0
 	t.Metadata.Made = o.Made
+	if kind != Nodes {
+		t.Metadata.Deleted = time.Time{}
+	}
 	data, err := json.Marshal(&t)
 	o.Data = data
 	return out, err

@@ -21,6 +21,7 @@ type meta struct {
 	ResourceVersion string            `json:"resourceVersion,omitempty"`
 	Generation      int64             `json:"generation,omitempty"`
 	Made            time.Time         `json:"creationTimestamp,omitzero"`
+	Deleted         time.Time         `json:"deletionTimestamp,omitzero"`
 	Labels          map[string]string `json:"labels,omitempty"`
 	Annotations     annotations       `json:"annotations,omitempty"`
 	OwnerReferences []struct {
@@ -84,6 +85,7 @@ type trimmed struct {
 
 		PodCIDR  string   `json:"podCIDR,omitempty"` // Node
 		PodCIDRs []string `json:"podCIDRs,omitempty"`
+		Taints   removals `json:"taints,omitempty"`
 	} `json:"spec,omitzero"`
 	Status struct {
 		Phase      corev1.PodPhase `json:"phase,omitempty"` // Pod
@@ -94,7 +96,35 @@ type trimmed struct {
 
 		LoadBalancer *corev1.LoadBalancerStatus `json:"loadBalancer,omitempty"` // Service
 		Addresses    []corev1.NodeAddress       `json:"addresses,omitempty"`    // Node
+		NodeInfo     machine                    `json:"nodeInfo,omitzero"`
 	} `json:"status,omitzero"`
+}
+
+// machine identifies the installation and the boot of a node. Only its kubelet writes it.
+type machine struct {
+	MachineID string `json:"machineID,omitempty"`
+	BootID    string `json:"bootID,omitempty"`
+}
+
+// removalTaints announce that the machine of a Node is about to end, or has ended for good.
+var removalTaints = []string{
+	"ToBeDeletedByClusterAutoscaler",
+	"karpenter.sh/disrupted", "karpenter.sh/disruption", // since and before Karpenter 1.0
+	"cloud.google.com/impending-node-termination",
+	corev1.TaintNodeOutOfService,
+}
+
+// removals is a list of taints that, when decoded, keeps only the removalTaints.
+type removals []taint
+
+type taint struct {
+	Key string `json:"key"`
+}
+
+func (r *removals) UnmarshalJSON(data []byte) error {
+	err := json.Unmarshal(data, (*[]taint)(r))
+	*r = slices.DeleteFunc(*r, func(t taint) bool { return !slices.Contains(removalTaints, t.Key) })
+	return err
 }
 
 // unready is a list of conditions that, when decoded, keeps only a Ready condition whose status is not True. Changes to

@@ -13,8 +13,8 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/declared"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/routes"
-	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/learn/learned"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/fanout"
 	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
 )
 
@@ -120,7 +120,7 @@ func (r ServiceReport) addTo(services map[identity.Service]ServiceReport) {
 func (ob *Observer) Evidence(ctx context.Context) *Evidence {
 	reports := map[string]Report{ob.cfg.Node: ob.Report(ctx)}
 	maps.Copy(reports, ob.hooks.Cluster.Survey(ctx))
-	addNonMembers(reports, ob.index.View())
+	addNonMembers(reports, ob.index.View(), ob.hub.Roster())
 	out := &Evidence{Services: map[identity.Service]ServiceReport{}}
 	jobs, refs, err := ob.hooks.Manifests.CronJobs(ctx)
 	if err != nil {
@@ -163,14 +163,13 @@ func (ob *Observer) Evidence(ctx context.Context) *Evidence {
 	return out
 }
 
-// addNonMembers adds a gap for each Kubernetes node that runs pods and has no report. A node that is not meant to run
-// a daemon is no gap: its pods have no rules, and their connections to other pods are seen at the other end.
-func addNonMembers(reports map[string]Report, view *identity.View) {
-	noDaemon := state.NodesWithoutDaemon(view)
+// addNonMembers adds a gap for each Kubernetes node that runs pods and has no report. A removed node is no gap: if its
+// pods still run, their connections to other pods are seen at the other end.
+func addNonMembers(reports map[string]Report, view *identity.View, roster *fanout.Roster) {
 	for _, w := range view.Workloads {
 		_, reported := reports[w.Node]
 		_, exists := view.Nodes[w.Node]
-		lacksReport := exists && !reported && noDaemon[w.Node] == ""
+		lacksReport := exists && !reported && roster.Of(w.Node) != fanout.NodeRemoved
 		onPodNetwork := w.Source == identity.SourceKube && !w.HostNetwork && len(w.Addrs) > 0
 		if lacksReport && onPodNetwork {
 			reports[w.Node] = Report{Gaps: []string{"it runs pods but is not a gossip member, so its connections are unknown"}}

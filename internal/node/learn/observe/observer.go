@@ -25,6 +25,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/auditing"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/config"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/env"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/fanout"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/feed"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/health"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/routine"
@@ -44,6 +45,7 @@ type Observer struct {
 	alerts    health.Alerter
 	health    *health.Status
 	audit     *auditing.Log
+	hub       *fanout.Hub
 	desired   *desired.State
 	setup     *netsetup.Baseline
 	dataplane *dataplane.Manager
@@ -127,6 +129,7 @@ func New(e env.Env, desired *desired.State, setup *netsetup.Baseline, dp *datapl
 		alerts:     e.Alerts,
 		health:     e.Health,
 		audit:      e.Audit,
+		hub:        e.Hub,
 		desired:    desired,
 		setup:      setup,
 		dataplane:  dp,

@@ -14,7 +14,6 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/gossip"
 	"github.com/bulkhead-firewall/bulkhead/identity"
-	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/rpc"
 )
 
@@ -23,7 +22,7 @@ const Deadline = 8 * time.Second
 
 // Transport reaches the other members of the cluster.
 type Transport interface {
-	// Peers returns the other members that are alive and those that are down.
+	// Peers returns the other members that are alive and those that are down, even if Kubernetes has removed them.
 	Peers() (alive, down []string)
 	Ask(ctx context.Context, node, what string, body []byte) ([]byte, error)
 }
@@ -33,34 +32,35 @@ type Hub struct {
 	self       string
 	kubernetes *identity.Index // nil without an API server
 	transport  Transport       // nil on a single node
+	removes    func(node string) bool
 	handlers   map[string]gossip.Handler
 }
 
 // New creates a Hub for a single node. If kubernetes is not nil, the Node objects in it belong to the cluster even if
 // they are not members.
 func New(self string, kubernetes *identity.Index) *Hub {
-	return &Hub{self: self, kubernetes: kubernetes, handlers: map[string]gossip.Handler{}}
+	removesNone := func(string) bool { return false }
+	return &Hub{self: self, kubernetes: kubernetes, removes: removesNone, handlers: map[string]gossip.Handler{}}
 }
 
 // Connect sets the transport. Call it before any call is made.
 func (h *Hub) Connect(t Transport) { h.transport = t }
 
+// ConnectKubernetes sets the function that reports whether Kubernetes has deleted a node or is about to.
+func (h *Hub) ConnectKubernetes(removes func(node string) bool) { h.removes = removes }
+
 // Handlers returns the gossip handlers of the registered calls.
 func (h *Hub) Handlers() map[string]gossip.Handler { return maps.Clone(h.handlers) }
 
-// Nodes returns the nodes that can be asked, starting with this one, and those that cannot.
+// Nodes returns the nodes that are present, starting with this one, and those that are missing.
 func (h *Hub) Nodes() (alive []string, missing []api.MissingNode) {
-	alive = []string{h.self}
-	var down []string
-	if h.transport != nil {
-		var others []string
-		others, down = h.transport.Peers()
-		alive = append(alive, others...)
+	r := h.Roster()
+	for _, node := range r.down {
+		if r.Of(node) == NodeMissing {
+			missing = append(missing, api.MissingNode{Node: node, Reason: "it is down or cut off"})
+		}
 	}
-	for _, node := range down {
-		missing = append(missing, api.MissingNode{Node: node, Reason: "it is down or cut off"})
-	}
-	return alive, append(missing, h.nonMembers(slices.Concat(alive, down))...)
+	return r.alive, append(missing, r.nonMembers()...)
 }
 
 // ReportMissing reports the nodes that cannot be asked to the scope of an API call.
@@ -76,25 +76,20 @@ func (h *Hub) Alone() bool {
 }
 
 // nonMembers returns the nodes of Kubernetes that should run a daemon but are not members.
-func (h *Hub) nonMembers(members []string) []api.MissingNode {
-	if h.kubernetes == nil {
+func (r *Roster) nonMembers() []api.MissingNode {
+	if r.view == nil {
 		return nil
 	}
-	view := h.kubernetes.View()
 	idle := map[string]bool{} // has every non-member; the value is false if it runs a pod with its own network
-	for name := range view.Nodes {
-		idle[name] = true
-	}
-	for _, name := range members {
-		delete(idle, name)
+	for name := range r.view.Nodes {
+		if _, isMember := r.members[name]; !isMember && r.Of(name) == NodeMissing {
+			idle[name] = true
+		}
 	}
 	if len(idle) == 0 {
 		return nil
 	}
-	for name := range state.NodesWithoutDaemon(view) {
-		delete(idle, name)
-	}
-	for _, w := range view.Workloads {
+	for _, w := range r.view.Workloads {
 		if idle[w.Node] && !w.HostNetwork && w.IsRunning() {
 			idle[w.Node] = false
 		}

@@ -66,27 +66,52 @@ func (c *Member) AbsentNodes() []string {
 
 func gap(text string) observe.Report { return observe.Report{Gaps: []string{text}} }
 
-// Peers implements [fanout.Transport]. Nodes that left or were retired are neither alive nor down.
+// Peers returns the other members that are present, and those that are missing.
 func (c *Member) Peers() (alive, down []string) {
-	select {
-	case <-c.ready:
-	default:
-		return nil, nil // not joined yet
-	}
-	alive = c.others(gossip.Alive)
-	left := c.others(gossip.Left)
-	retired := c.retired()
-	down = slices.DeleteFunc(slices.Concat(c.others(gossip.Dead), c.absentOwners()), func(node string) bool {
-		return slices.Contains(alive, node) || slices.Contains(left, node) || retired(node)
-	})
-	slices.Sort(down)
-	return alive, slices.Compact(down)
+	alive, down = c.Transport().Peers()
+	return alive, slices.DeleteFunc(down, c.retired())
 }
 
-// retired returns a function that reports whether Kubernetes has deleted a node or no longer runs a daemon on it.
+// retired returns a function that reports whether a node is [fanout.NodeRemoved].
 func (c *Member) retired() func(node string) bool {
-	noDaemon := sync.OnceValue(c.nodesWithoutDaemon)
-	return func(node string) bool { return c.kubernetes.RemovedNode(c.cfg.Node, node) || noDaemon()[node] != "" }
+	roster := sync.OnceValue(c.hub.Roster)
+	return func(node string) bool { return roster().Of(node) == fanout.NodeRemoved }
+}
+
+// Transport returns the membership as gossip alone knows it, from which the hub derives its [fanout.Roster].
+func (c *Member) Transport() fanout.Transport { return transport{c} }
+
+type transport struct{ *Member }
+
+// Peers implements [fanout.Transport]. Nodes that left are neither alive nor down.
+func (t transport) Peers() (alive, down []string) {
+	if !t.isReady() {
+		return nil, nil
+	}
+	listed := map[string]bool{t.cfg.Node: true}
+	for _, m := range t.Members() {
+		switch {
+		case listed[m.Node]:
+		case m.Status == gossip.Alive:
+			alive = append(alive, m.Node)
+		case m.Status == gossip.Dead:
+			down = append(down, m.Node)
+		}
+		listed[m.Node] = true
+	}
+	down = append(down, slices.DeleteFunc(t.State.Owners(), func(node string) bool { return listed[node] })...)
+	slices.Sort(down)
+	return alive, down
+}
+
+// isReady reports whether this node has joined and can serve requests.
+func (c *Member) isReady() bool {
+	select {
+	case <-c.ready:
+		return true
+	default:
+		return false
+	}
 }
 
 func (c *Member) nodesWithoutDaemon() map[string]string {

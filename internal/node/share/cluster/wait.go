@@ -87,7 +87,7 @@ func (c *Member) member(node string) gossip.Member {
 	return gossip.Member{}
 }
 
-// others lists the other nodes in a status. Retired nodes do not count as dead.
+// others lists the other nodes in a status. Removed nodes do not count as dead.
 func (c *Member) others(s gossip.Status) []string {
 	var out []string
 	retired := c.retired()

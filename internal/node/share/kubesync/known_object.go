@@ -19,9 +19,16 @@ type knownObject struct {
 
 	// Only the field of its kind is set.
 	Labels    identity.Labels
-	Node      *identity.NodeInfo
+	Node      *knownNode
 	Service   *identity.KubeService
 	Endpoints *live.Endpoints
+}
+
+// knownNode has the fields of a Node; see [live.Object].
+type knownNode struct {
+	identity.NodeInfo
+	machine string
+	leaving bool
 }
 
 func newKnownObject(o *live.Object) *knownObject {
@@ -31,8 +38,7 @@ func newKnownObject(o *live.Object) *knownObject {
 	case live.Namespaces:
 		known.Labels = o.Labels
 	case live.Nodes:
-		node := o.Node
-		known.Node = &node
+		known.Node = &knownNode{NodeInfo: o.Node, machine: o.Machine, leaving: o.Leaving}
 	case live.Services:
 		service := o.Service
 		known.Service = &service

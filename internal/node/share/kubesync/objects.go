@@ -160,7 +160,7 @@ func (k *API) describe(namespaces map[string]identity.Labels, nodes map[string]i
 		case live.Namespaces:
 			namespaces[o.Name] = o.Labels
 		case live.Nodes:
-			nodes[o.Name] = *o.Node
+			nodes[o.Name] = o.Node.NodeInfo
 		case live.Services:
 			services[live.Key(o.Namespace, o.Name)] = *o.Service
 		case live.EndpointSlices:
@@ -184,6 +184,24 @@ func (k *API) RemovedNode(this, other string) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return k.objects[objectKey(live.Nodes, "", this)] != nil && k.objects[objectKey(live.Nodes, "", other)] == nil
+}
+
+// RemovesNode reports whether Kubernetes has deleted a node, or is about to. While the API server is unreachable, a node
+// without an object may be a new one instead.
+func (k *API) RemovesNode(name string) bool {
+	if k == nil {
+		return false
+	}
+	if o := k.object(live.Nodes, "", name); o != nil {
+		return o.Node.leaving
+	}
+	return k.RemovedNode(k.cfg.Node, name) && !k.isCutOff()
+}
+
+// isCutOff reports whether the last request to the API server has failed, so that the known objects may be outdated.
+func (k *API) isCutOff() bool {
+	s := k.source.Status()
+	return s.Asked && !s.Reached
 }
 
 // NodeCreated returns when a Node object was created, or zero if there is none.

@@ -38,7 +38,7 @@ func (in *Inventory) publish(kind live.Kind, versions ...*knownObject) {
 func (in *Inventory) node(name string) *identity.NodeInfo {
 	if in.kubernetes != nil {
 		if o := in.kubernetes.object(live.Nodes, "", name); o != nil {
-			return o.Node
+			return &o.Node.NodeInfo
 		}
 	}
 	in.mu.Lock()

@@ -1,0 +1,69 @@
+package fanout
+
+import (
+	"sync"
+
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
+)
+
+// Presence is the relation of a node to the cluster.
+type Presence int
+
+const (
+	// NodeRemoved means that nothing is expected from the node any more: it has left or was forgotten, or it does not answer
+	// and Kubernetes has deleted it, is about to, or runs no daemon on it. An unknown name counts as removed too.
+	NodeRemoved Presence = iota
+	// NodeMissing means that the node should answer and does not.
+	NodeMissing
+	// NodePresent means that the node is this one or a live member, whatever Kubernetes reports about it.
+	NodePresent
+)
+
+// Roster is the membership at one moment. It is the only definition of [Presence]: queries, identities, gossip and
+// alerts all use it.
+type Roster struct {
+	alive, down []string // as in [Transport]; alive starts with this node
+	members     map[string]Presence
+
+	view     *identity.View // nil without an API server
+	removes  func(node string) bool
+	noDaemon func() map[string]string
+}
+
+// Roster returns the current membership.
+func (h *Hub) Roster() *Roster {
+	r := &Roster{alive: []string{h.self}, members: map[string]Presence{}, removes: h.removes}
+	if h.transport != nil {
+		var others []string
+		others, r.down = h.transport.Peers()
+		r.alive = append(r.alive, others...)
+	}
+	for _, node := range r.down {
+		r.members[node] = NodeMissing
+	}
+	for _, node := range r.alive {
+		r.members[node] = NodePresent
+	}
+
+	if h.kubernetes != nil {
+		r.view = h.kubernetes.View()
+		r.noDaemon = sync.OnceValue(func() map[string]string { return state.NodesWithoutDaemon(r.view) })
+	}
+	return r
+}
+
+// Of reports whether a node is present, missing or removed.
+func (r *Roster) Of(node string) Presence {
+	inGossip := r.members[node]
+	if inGossip == NodePresent || r.view == nil {
+		return inGossip
+	}
+	if r.removes(node) || r.noDaemon()[node] != "" {
+		return NodeRemoved
+	}
+	if _, listed := r.view.Nodes[node]; listed {
+		return NodeMissing
+	}
+	return inGossip
+}
