@@ -15,7 +15,18 @@ type Alarm struct {
 	Kind AlarmKind
 	What string
 	More int // similar alarms suppressed since the last report
+	// Owner is the node whose pinned key does not fit the message, if that is the cause. Correct members send such
+	// messages too while that node gets a new machine; see [Cluster.Readmit].
+	Owner string
 }
+
+// keyError reports data that was not signed with the key that is pinned for its owner.
+type keyError struct {
+	error
+	owner string
+}
+
+func (e *keyError) Unwrap() error { return e.error }
 
 // AlarmKind classifies an [Alarm].
 type AlarmKind string
@@ -86,6 +97,13 @@ func (a *alarms) allow(node string, kind AlarmKind, now time.Time) (more int, al
 	return more, true
 }
 
+// forget ends the suppression of a node's alarms.
+func (a *alarms) forget(node string) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	maps.DeleteFunc(a.raised, func(key Alarm, _ *repeats) bool { return key.Node == node })
+}
+
 // refuse counts a rejected message, and raises an alarm if it indicates misconduct.
 func (g *Cluster) refuse(from string, err error) {
 	g.counts.Refused.Add(1)
@@ -94,16 +112,22 @@ func (g *Cluster) refuse(from string, err error) {
 		g.log.Debug("refused a message of the cluster", "node", from, "err", err)
 		return
 	}
-	g.alarm(from, kind, err.Error())
+	a := Alarm{Node: from, Kind: kind, What: err.Error()}
+	var wrongKey *keyError
+	if errors.As(err, &wrongKey) {
+		a.Owner = wrongKey.owner
+	}
+	g.alarm(a)
 }
 
-func (g *Cluster) alarm(node string, kind AlarmKind, reason string) {
-	more, allow := g.alarms.allow(node, kind, g.config.Now())
+func (g *Cluster) alarm(a Alarm) {
+	more, allow := g.alarms.allow(a.Node, a.Kind, g.config.Now())
 	if !allow {
 		return
 	}
-	g.log.Warn("a member of the cluster was refused", "node", node, "reason", kind, "err", reason, "count", more+1)
+	a.More = more
+	g.log.Warn("a member of the cluster was refused", "node", a.Node, "reason", a.Kind, "err", a.What, "count", more+1)
 	if g.config.Alarm != nil {
-		g.config.Alarm(Alarm{Node: node, Kind: kind, What: reason, More: more})
+		g.config.Alarm(a)
 	}
 }

@@ -2,7 +2,11 @@ package gossip
 
 import (
 	"context"
+	"crypto/rand"
+	"encoding/binary"
 	"fmt"
+
+	"github.com/hashicorp/memberlist"
 
 	"github.com/bulkhead-firewall/bulkhead/internal/rpc"
 )
@@ -63,7 +67,15 @@ func (g *Cluster) Ask(ctx context.Context, node, method string, body []byte) ([]
 	if to == nil || list == nil {
 		return nil, fmt.Errorf("gossip: ask node %q: %w: no living member", node, ErrUnreachable)
 	}
-	id := g.lastRequestID.Add(1)
+	return g.askAt(ctx, list, to, method, body)
+}
+
+// askAt sends a request to an address. Its ID is random, so that only the receiver can respond.
+func (g *Cluster) askAt(ctx context.Context, list *memberlist.Memberlist, to *memberlist.Node, method string, body []byte) ([]byte, error) {
+	node := to.Name
+	var random [8]byte
+	_, _ = rand.Read(random[:]) // it never fails
+	id := binary.BigEndian.Uint64(random[:])
 	responses := make(chan *response, 1)
 	g.mu.Lock()
 	g.waiting[id] = responses

@@ -25,9 +25,12 @@ type Config struct {
 	Advertise netip.AddrPort      // where other nodes reach this one; zero: detected from the routes
 	Seeds     []string            // "host" or "host:port", meaning all addresses of the name, or "file:PATH" with one seed on each line
 	Nodes     func() []netip.Addr // further addresses to join, called in each round; may be nil
-	Version   string              // version of the program
-	Stored    []byte              // the result of [State.Snapshot] before the restart; may be nil
-	Log       *slog.Logger
+	// Removed reports whether a dead member is not expected back. It is not contacted, but may still return by itself.
+	// The function may be nil. It must not block or call the cluster.
+	Removed func(node string) bool
+	Version string // version of the program
+	Stored  []byte // the result of [State.Snapshot] before the restart; may be nil
+	Log     *slog.Logger
 	// Handlers serve the requests of [Cluster.Ask], by name, in addition to those of this package.
 	Handlers map[string]Handler
 	// KeysChanged stores the keyring after a change, with the encrypting key first. It may be nil.
@@ -81,10 +84,13 @@ type Cluster struct {
 	nodes          map[string]*memberInfo
 	liveByProtocol map[uint8]int // the number of other live nodes, by the highest protocol version that they read
 
-	handlers      map[string]Handler
-	lastRequestID atomic.Uint64
-	waiting       map[uint64]chan *response // by request ID; limited by the number of callers
-	requestSlots  chan struct{}
+	handlers     map[string]Handler
+	waiting      map[uint64]chan *response // by request ID; limited by the number of callers
+	requestSlots chan struct{}
+
+	moving  sync.Mutex // held while list is replaced, and while it leaves
+	current *instance  // of list; see followAddress
+	clashes chan clash // for checkClashes
 
 	leaving        atomic.Bool
 	commonProtocol atomic.Int32  // the highest protocol version that all live members read
@@ -122,6 +128,9 @@ const (
 func Join(ctx context.Context, c Config) (*Cluster, error) {
 	if c.Now == nil {
 		c.Now = time.Now
+	}
+	if c.Removed == nil {
+		c.Removed = func(string) bool { return false }
 	}
 	if c.protocol == 0 {
 		c.protocol = protocolMax
@@ -170,12 +179,13 @@ func newCluster(c Config) *Cluster {
 		waiting:        map[uint64]chan *response{},
 		requestSlots:   make(chan struct{}, maxConcurrentRequests),
 		memberDied:     make(chan struct{}, 1),
+		clashes:        make(chan clash, maxClashes),
 		listenDone:     make(chan struct{}),
 		alarms:         alarms{raised: map[Alarm]*repeats{}},
 	}
 	g.ownMeta = meta{Key: c.Key.Public().(ed25519.PublicKey), Version: c.Version, Trust: c.Trust, Protocol: c.protocol}
 	g.commonProtocol.Store(int32(c.protocol))
-	g.handlers = map[string]Handler{"keys": g.keysMethod().Handle}
+	g.handlers = map[string]Handler{"keys": g.keysMethod().Handle, askIdentity: g.onIdentity}
 	maps.Copy(g.handlers, c.Handlers)
 	g.queue = NewQueue(func() int { return int(g.alive.Load()) })
 	g.State = NewState(StateConfig{Node: c.Node, Key: c.Key, Now: c.Now, Broadcast: g.broadcast, Check: c.Check, Urgent: c.Urgent})
@@ -206,9 +216,8 @@ func (g *Cluster) memberlistConfig() (*memberlist.Config, error) {
 	c.DelegateProtocolMin = protocolMin
 	c.DelegateProtocolMax = g.config.protocol
 	c.DelegateProtocolVersion = protocolMin
-	c.DeadNodeReclaimTime = 30 * time.Second // a node may return at another address, with the same key
+	c.DeadNodeReclaimTime = time.Nanosecond // a dead node may return at another address; 0 would forbid it
 	c.Delegate = g
-	c.Events = g
 	c.Alive = g
 	c.Conflict = g
 	c.Transport = g.config.Transport
@@ -238,9 +247,11 @@ func (g *Cluster) Leave(ctx context.Context) error {
 	g.State.clear(Endpoints)
 	g.State.Share()
 	var err error
-	if list := g.list.Load(); list != nil {
+	g.moving.Lock()
+	if list := g.list.Load(); list != nil && g.Waits() == nil {
 		err = errors.Join(list.UpdateNode(wait), list.Leave(wait))
 	}
+	g.moving.Unlock()
 	return errors.Join(err, g.Close())
 }
 
@@ -249,9 +260,11 @@ func (g *Cluster) Close() error {
 	g.cancel()
 	<-g.listenDone
 	var err error
+	g.moving.Lock()
 	if list := g.list.Load(); list != nil {
 		err = list.Shutdown()
 	}
+	g.moving.Unlock()
 	g.tasks.Wait()
 	return err
 }

@@ -4,6 +4,7 @@ import (
 	"crypto/ed25519"
 	"errors"
 	"fmt"
+	"net/netip"
 
 	"github.com/hashicorp/memberlist"
 )
@@ -95,7 +96,8 @@ func (g *Cluster) admitMember(n *memberlist.Node) error {
 	}
 	if n.Name == g.config.Node {
 		ownKey := g.config.Key.Public().(ed25519.PublicKey)
-		if !ownKey.Equal(ed25519.PublicKey(m.Key)) {
+		// An announcement at this node's own address is left from the machine that it has replaced. memberlist refutes it.
+		if !ownKey.Equal(ed25519.PublicKey(m.Key)) && !g.isAdvertised(addressOf(n)) {
 			return fmt.Errorf("it goes by this node's name and shows another key: %w", errImpostor)
 		}
 		return nil
@@ -103,14 +105,14 @@ func (g *Cluster) admitMember(n *memberlist.Node) error {
 	if err := errors.Join(g.makeRoom(n.Name), g.isForgotten(n.Name, m.Key)); err != nil {
 		return err
 	}
-	return g.State.Pin(n.Name, m.Key)
+	if err := g.State.Pin(n.Name, m.Key); err != nil {
+		return &keyError{owner: n.Name, error: err}
+	}
+	return nil
 }
 
-// NotifyConflict is called by memberlist when a node is announced at two addresses. NotifyAlive has verified that both
-// have the same key, so a node was probably copied together with its state.
-func (g *Cluster) NotifyConflict(have, other *memberlist.Node) {
-	reason := fmt.Sprintf("node %q is at %s and is also announced at %s, with the same key; "+
-		"if it did not just move, its state folder was copied: give the copy its own name and state",
-		have.Name, have.Address(), other.Address())
-	g.alarm(have.Name, AlarmNameClash, reason)
+// isAdvertised reports whether an address is the one that this node advertises.
+func (g *Cluster) isAdvertised(at netip.AddrPort) bool {
+	self := g.member(g.config.Node)
+	return self != nil && addressOf(self) == at
 }

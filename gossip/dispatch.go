@@ -67,7 +67,7 @@ func (g *Cluster) send(ctx context.Context) {
 	}
 }
 
-// exchange periodically starts anti-entropy with a random member.
+// exchange periodically starts anti-entropy with a random member. The other periodic checks share its wakeups.
 func (g *Cluster) exchange(ctx context.Context) {
 	for {
 		select {
@@ -76,6 +76,7 @@ func (g *Cluster) exchange(ctx context.Context) {
 		case <-time.After(Exchange/2 + rand.N(Exchange)):
 		}
 		g.reap()
+		g.followAddress(ctx)
 		if node := g.randomMember(); node != nil {
 			g.sendSummary(node)
 		}

@@ -25,6 +25,7 @@ func (g *Cluster) Forget(node string) {
 	}
 	g.mu.Unlock()
 	g.State.Forget(node)
+	g.alarms.forget(node)
 }
 
 // isForgotten returns an error if the node with that key was removed permanently.

@@ -109,7 +109,7 @@ func (g *Cluster) runKeyCommand(ctx context.Context, cmd keyCommand) ([]KeyState
 	if g.ring == nil {
 		return nil, fmt.Errorf("gossip: keys: %w", ErrNotEncrypted)
 	}
-	members := slices.DeleteFunc(g.Members(), func(m Member) bool { return m.Status == Left })
+	members := slices.DeleteFunc(g.Members(), func(m Member) bool { return m.Status == Left || m.Status == Dead && g.config.Removed(m.Node) })
 	out := make([]KeyState, len(members))
 	errs := make([]error, len(members))
 	rpc.Each(members, func(i int, m Member) {

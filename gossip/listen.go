@@ -53,6 +53,13 @@ func (g *Cluster) startMemberlist(ctx context.Context, conf *memberlist.Config) 
 		conf.AdvertiseAddr = at.Addr().String()
 		conf.AdvertisePort = int(at.Port())
 	}
+	return g.createMemberlist(conf)
+}
+
+// createMemberlist binds the ports, and makes the new memberlist the current one.
+func (g *Cluster) createMemberlist(conf *memberlist.Config) error {
+	g.current = &instance{cluster: g, config: conf}
+	conf.Events = g.current
 	list, err := memberlist.Create(conf)
 	if err != nil {
 		return fmt.Errorf("gossip: join: listen on %s: %w", g.config.Bind, err)
@@ -85,4 +92,5 @@ func (g *Cluster) startNetworkTasks(ctx context.Context) {
 	g.run(ctx, g.exchange)
 	g.run(ctx, g.catchUp)
 	g.run(ctx, g.rejoin)
+	g.run(ctx, g.checkClashes)
 }

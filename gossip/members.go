@@ -40,13 +40,16 @@ type memberInfo struct {
 	status      Status
 	since       time.Time
 	lastMessage time.Time
-	meta        []byte // the last verified metadata
+	meta        []byte         // the last verified metadata
+	announced   netip.AddrPort // another address at which it was announced; see [clash]
 }
 
 // address returns the zero value for a node that is known only from the stored state.
-func (info *memberInfo) address() netip.AddrPort {
-	a, _ := netip.AddrFromSlice(info.node.Addr)
-	return netip.AddrPortFrom(a.Unmap(), info.node.Port)
+func (info *memberInfo) address() netip.AddrPort { return addressOf(info.node) }
+
+func addressOf(n *memberlist.Node) netip.AddrPort {
+	a, _ := netip.AddrFromSlice(n.Addr)
+	return netip.AddrPortFrom(a.Unmap(), n.Port)
 }
 
 // maxNodes limits the known nodes, including dead ones.
@@ -116,6 +119,8 @@ func (g *Cluster) setStatus(n *memberlist.Node, s Status) {
 		}
 		if s == Dead {
 			signal(g.memberDied)
+		} else {
+			info.announced = netip.AddrPort{}
 		}
 		info.status = s
 		info.since = g.config.Now()

@@ -140,6 +140,9 @@ func (s *State) update(h *Head, incoming int, change func(*NodeState, ed25519.Pu
 	if errors.Is(err, ErrStale) {
 		return false, nil
 	}
+	if errors.Is(err, ErrForged) {
+		return false, &keyError{owner: h.Owner, error: err}
+	}
 	if err != nil {
 		return false, err
 	}

@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/netip"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -53,8 +54,8 @@ func (g *Cluster) rejoin(ctx context.Context) {
 	}
 }
 
-// missing returns a random sample of the seeds that are not members and of the last addresses of dead members. If some
-// seeds cannot be resolved, it returns the rest with an error.
+// missing returns a random sample of the seeds and of the addresses of dead members that are expected back, without the
+// addresses of live members. If some seeds cannot be resolved, it returns the rest with an error.
 func (g *Cluster) missing(ctx context.Context) ([]netip.AddrPort, error) {
 	seeds, err := resolveSeeds(ctx, g.config.Seeds, g.config.Bind.Port())
 	if g.config.Nodes != nil {
@@ -65,21 +66,16 @@ func (g *Cluster) missing(ctx context.Context) ([]netip.AddrPort, error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	members := map[netip.AddrPort]bool{}
-	var out []netip.AddrPort
 	for name, info := range g.nodes {
-		switch addr := info.address(); {
-		case !addr.IsValid(): // known only from the stored state
+		switch {
 		case name == g.config.Node, info.status == Alive:
-			members[addr] = true
-		case info.status == Dead:
-			out = append(out, addr)
+			members[info.address()] = true
+		case info.status == Dead && !g.config.Removed(name):
+			seeds = append(seeds, info.address(), info.announced)
 		}
 	}
-	for _, s := range seeds {
-		if !members[s] {
-			out = append(out, s)
-		}
-	}
+	slices.SortFunc(seeds, netip.AddrPort.Compare)
+	out := slices.DeleteFunc(slices.Compact(seeds), func(a netip.AddrPort) bool { return !a.IsValid() || members[a] })
 	rand.Shuffle(len(out), func(i, j int) { out[i], out[j] = out[j], out[i] })
 	return out[:min(len(out), maxRejoinAttempts)], err
 }

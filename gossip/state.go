@@ -238,6 +238,10 @@ func (s *State) Pin(node string, key ed25519.PublicKey) error {
 func (s *State) Forget(node string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.forgetLocked(node)
+}
+
+func (s *State) forgetLocked(node string) {
 	if node == s.self {
 		return
 	}
