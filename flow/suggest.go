@@ -95,6 +95,7 @@ func Suggest(edges []Edge, v *identity.View, o Options) []Suggestion {
 	}
 	s.findDynamicPorts(allowed)
 	s.findNodePorts(allowed)
+	s.addAgents(allowed, edges)
 	if o.Profiles != nil {
 		s.useProfiles()
 	}
@@ -137,6 +138,7 @@ type suggester struct {
 	questions  map[identity.Service][]question
 	declared   map[identity.Service]map[ports]bool
 	dynamic    map[*Edge]dynamicPort
+	ofAgents   map[*Edge]bool                          // see addAgents
 	standbyOf  map[identity.Service][]identity.Service // for each idle release track, the active tracks that it may replace
 
 	begun     time.Time                 // when the first edge was seen

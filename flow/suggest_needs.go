@@ -145,7 +145,7 @@ func (s *suggester) addEdges(set needSet, svc identity.Service, dir policy.Direc
 				end = nodes[portOf(e)]
 			}
 			dynamic := s.dynamic[e]
-			k := needKey{peer: end, span: dynamic.portRange, reason: cmp.Or(unseenReason(e), why, dynamic.reason, asUpstream)}
+			k := needKey{peer: end, span: dynamic.portRange, reason: cmp.Or(s.unseenReason(e), why, dynamic.reason, asUpstream)}
 			s.addEdge(set, k, e, dir)
 		}
 	}
@@ -173,10 +173,12 @@ func (s *suggester) addEdge(set needSet, k needKey, e *Edge, dir policy.Directio
 }
 
 // unseenReason returns the reason for an edge that is allowed although it was never used, and otherwise the zero value.
-func unseenReason(e *Edge) reason {
+func (s *suggester) unseenReason(e *Edge) reason {
 	switch {
 	case !e.acceptedUnseen():
 		return reason{}
+	case s.ofAgents[e]:
+		return throughAgent
 	case e.Client == apiServer:
 		return inferred("api-server", "the API server is a declared client, or may have called it from the pod's own node.")
 	case e.Decision.Change != "":

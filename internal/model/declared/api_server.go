@@ -16,7 +16,7 @@ var apiServer = flow.End{Kind: identity.Network, Name: identity.APIServerName}
 //   - Calls to the Services in hooks, which webhook configurations, APIServices and CustomResourceDefinitions name. The
 //     Client field of hooks is ignored.
 //   - Calls to a pod on the API server's node. They are recorded as coming from the pod's own node, which needs no rule.
-//     A rule becomes necessary when the pod moves to another node.
+//     A rule becomes necessary when the pod moves to another node. A port that the pod declares for probes does not count.
 func AddAPIServer(unseen []Dependency, edges []flow.Edge, v *identity.View, hooks []Reference) []Dependency {
 	out := slices.Clone(unseen)
 	fromOwnNode := calledOnControlPlane(edges, v)
@@ -66,12 +66,18 @@ func calledOnControlPlane(edges []flow.Edge, v *identity.View) map[flow.Key]bool
 			continue
 		}
 		for _, m := range e.Servers.Items {
-			if w := v.Find(m.What.Namespace, m.What.Name); w != nil && nodes[w.Node] {
+			if w := v.Find(m.What.Namespace, m.What.Name); w != nil && nodes[w.Node] && !mayBeProbe(e, w) {
 				out[serverPort(e.Key)] = true
 			}
 		}
 	}
 	return out
+}
+
+// mayBeProbe reports whether the kubelet explains a call from a pod's own node. A node's address is recorded only for calls
+// through a Service, which the kubelet does not make.
+func mayBeProbe(e *flow.Edge, w *identity.Workload) bool {
+	return e.Protocol == identity.TCP && slices.Contains(w.ProbePorts, e.Port) && len(e.Addrs.Items) == 0
 }
 
 // Inferred reports whether generated policies allow the dependency without a review.

@@ -19,6 +19,10 @@ func TestAddAPIServer(t *testing.T) {
 	fromPod, refused := probe, probe
 	fromPod.Client = podEnd(web)
 	refused.Client, refused.AtServer, refused.Decision = apiServer, flow.Tally{}, flow.Decision{At: time.Now()}
+	declared, throughService := probe, probe
+	declared.Port = 8081
+	throughService.Port = 8081
+	throughService.Addrs.Items = []flow.Seen[netip.Addr]{{What: addr("10.1.0.1")}}
 	registered := []Reference{{Service: hook, Port: 443}}
 	for _, tt := range []struct {
 		name, node string
@@ -28,6 +32,8 @@ func TestAddAPIServer(t *testing.T) {
 	}{
 		{"registered", "worker", []flow.Edge{probe}, registered, true},
 		{"called on the node of the API server", "control", []flow.Edge{probe}, nil, true},
+		{"a declared probe on the node of the API server", "control", []flow.Edge{declared}, nil, false},
+		{"a call through the Service to the port of a probe", "control", []flow.Edge{throughService}, nil, true},
 		{"probed on another node", "worker", []flow.Edge{probe}, nil, false},
 		{"probed, and called by a pod", "control", []flow.Edge{probe, fromPod}, nil, false},
 		{"refused in review", "worker", []flow.Edge{probe, refused}, registered, false},
@@ -39,10 +45,10 @@ func TestAddAPIServer(t *testing.T) {
 			{Namespace: "default", Name: "kubernetes", Addrs: []netip.Addr{addr("10.96.0.1")}, Ports: []identity.ServicePort{{Protocol: identity.TCP, Port: 443}},
 				Endpoints: []identity.Endpoint{{Addr: addr("192.0.2.1"), Protocol: identity.TCP, Port: 6443}}},
 			{Namespace: "shop", Name: "hook", Selector: identity.Labels{"app": "hook"}, Addrs: []netip.Addr{addr("10.96.0.2")},
-				Ports: []identity.ServicePort{{Protocol: identity.TCP, Port: 443, Target: 9443}}},
+				Ports: []identity.ServicePort{{Protocol: identity.TCP, Port: 443, Target: 9443}, {Protocol: identity.TCP, Port: 8081}}},
 		})
 		ix.Upsert(identity.Workload{ID: "hook-1", Namespace: "shop", Name: "hook-1", Node: tt.node, Service: hook, Labels: identity.Labels{"app": "hook"},
-			Addrs: []netip.Addr{addr("10.1.0.2")}, Local: true, Source: identity.SourceCNI})
+			Addrs: []netip.Addr{addr("10.1.0.2")}, ProbePorts: []uint16{8081}, Local: true, Source: identity.SourceCNI})
 		p, err := flow.Propose(flow.Suggest(WithInferred(tt.edges, AddAPIServer(nil, tt.edges, ix.View(), tt.hooks)), ix.View(), flow.Options{}))
 		if err != nil || strings.Contains(p.YAML, "apiServer: true") != tt.want {
 			t.Errorf("%s: want a rule for the API server: %t; got %v\n%s", tt.name, tt.want, err, p.YAML)

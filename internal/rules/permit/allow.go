@@ -22,7 +22,11 @@ var (
 // Allow makes both ends allow the calls, or none of them. It isolates nothing. An end that allows a call already is
 // edited only if the call is explicit and relies on a wider decision, or for [Call.Ahead] and [Call.Own].
 func (w *Writer) Allow(calls ...Call) error {
-	return w.each(calls, func(c Call, sides []*side) error {
+	all := slices.Clip(calls)
+	for _, c := range calls {
+		all = append(all, w.agentCalls(c, policy.Egress)...)
+	}
+	return w.each(all, func(c Call, sides []*side) error {
 		err := w.allowSides(c, sides)
 		if errors.Is(err, errBlocked) {
 			return w.withRemedy(c, err)
@@ -62,7 +66,7 @@ func (w *Writer) withRemedy(c Call, blocked error) error {
 // each runs one intent for all calls.
 func (w *Writer) each(calls []Call, intent func(Call, []*side) error) error {
 	return w.atomically(func() error {
-		for _, c := range calls {
+		for _, c := range w.withAgents(calls...) {
 			sides := c.sides()
 			if len(sides) == 0 && c.Only == nil {
 				return errNoService

@@ -29,7 +29,11 @@ var errNotDormant = errors.New("the rule decides its call, or cannot be edited")
 // WithdrawDormant is like [Writer.Withdraw], but changes no verdict: it edits only the ends that are open, or have a wider
 // rule. It reports whether it removed a rule. A policy that loses its last rule stays if keep returns true.
 func (w *Writer) WithdrawDormant(c Call, keep func(policy.Key) bool) (removed bool) {
-	for _, s := range c.sides() {
+	sides := c.sides()
+	for _, call := range w.agentCalls(c, policy.Ingress) {
+		sides = append(sides, call.sides()...)
+	}
+	for _, s := range sides {
 		s.stopping = true
 		if w.prepare(s) == nil && w.atomically(func() error { return w.withdrawDormant(s, keep) }) == nil {
 			removed = true

@@ -8,6 +8,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/directory"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/resolve"
 	"github.com/bulkhead-firewall/bulkhead/internal/servicegraph"
 )
@@ -130,6 +131,13 @@ func (p *parts) addEnds(e *edge, peers []identity.Peer) {
 	for _, svc := range e.services {
 		if _, added := p.services[svc]; !added {
 			p.services[svc] = nil
+		}
+	}
+	if e.Client.Kind == identity.Network && e.Client.Name == identity.APIServerName { // its rule admits the agents too
+		for _, agent := range directory.APIServerAgents(p.View) {
+			if _, added := p.services[agent.Service]; !added {
+				p.services[agent.Service] = []*identity.Workload{agent}
+			}
 		}
 	}
 	for _, vip := range e.VIPs.Items {

@@ -1,6 +1,7 @@
 package publish_test
 
 import (
+	"net/netip"
 	"slices"
 	"strings"
 	"testing"
@@ -189,5 +190,22 @@ func TestTeamAllowsUnderAClusterWideDefaultDeny(t *testing.T) {
 	x, err := c.Query.Explain(t.Context(), api.ExplainRequest{Client: call.Client, Server: call.Server, Protocol: "TCP", Port: call.Port})
 	if x.Policy != "allow" || len(p.Obstacles) > 0 {
 		t.Errorf("got %s, %v after the patch %+v; want allow", x.Policy, err, p)
+	}
+}
+
+func TestTeamAdmitsTheAgentsOfTheAPIServer(t *testing.T) {
+	c := newCluster(t)
+	c.pod("shop/hook")
+	c.pod("kube-system/agent", "k8s-app=konnectivity-agent")
+	c.Index.SetService(identity.Service{Namespace: "default", Name: "kubernetes"}, &identity.KubeService{
+		Namespace: "default", Name: "kubernetes",
+		Endpoints: []identity.Endpoint{{Addr: netip.MustParseAddr("192.0.2.10"), Protocol: identity.TCP, Port: 443}},
+	})
+	c.connect("192.0.2.10", "shop/hook", 8080, policy.Allow)
+	c.publish()
+
+	got, err := c.team("shop").Propose(t.Context(), api.ProposalRequest{Namespace: "shop"})
+	if !strings.Contains(got.YAML, "apiServer: true") || !strings.Contains(got.YAML, "metadata.name: kube-system") {
+		t.Errorf("got %v and\n%s\nwant rules for the API server and for its agent", err, got.YAML)
 	}
 }
