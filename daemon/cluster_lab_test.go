@@ -23,6 +23,8 @@ type clusterLab struct {
 	lan   netns.NsHandle
 	nodes []*node
 	lines string // of all daemons' configurations, beside the cluster's
+
+	detect bool // the daemons listen on all addresses, and detect the one to advertise
 }
 
 // newClusterLab makes nodes without daemons.
@@ -100,7 +102,11 @@ func (l *clusterLab) start(i int, lines ...string) *process {
 	if i == 0 {
 		seed = len(l.nodes) - 1
 	}
-	text := fmt.Sprintf("cluster:\n  name: test\n  keyFile: %s\n  bind: %s:7946\n  seeds: [%s]\n", keys, l.addr(i), l.addr(seed))
+	bind := l.addr(i)
+	if l.detect {
+		bind = netip.IPv4Unspecified()
+	}
+	text := fmt.Sprintf("cluster:\n  name: test\n  keyFile: %s\n  bind: %s:7946\n  seeds: [%s]\n", keys, bind, l.addr(seed))
 	for _, line := range lines {
 		text += "  " + line + "\n"
 	}

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"testing"
@@ -21,6 +22,10 @@ func TestReplacedNode(t *testing.T) {
 			t.Parallel()
 			l := newClusterLab(t, 2)
 			server, config := l.nodes[0].serveAPI()
+			putNode := func(created time.Time) {
+				server.Apply(t, fmt.Sprintf("apiVersion: v1\nkind: Node\nmetadata: {name: %s, creationTimestamp: %q}\n"+
+					"status: {addresses: [{type: InternalIP, address: %s}]}", l.nodes[1].name, created.UTC().Format(time.RFC3339), l.addr(1)))
+			}
 			l.lines = config
 			a := l.start(0)
 			l.lines = ""
@@ -46,7 +51,7 @@ func TestReplacedNode(t *testing.T) {
 				return nil
 			})
 			a.n.must(os.Remove(filepath.Join(l.nodes[1].dir, "state", "node.key")))
-			server.Apply(t, fmt.Sprintf("apiVersion: v1\nkind: Node\nmetadata: {name: %s, creationTimestamp: %q}", l.nodes[1].name, time.Now().Add(made).UTC().Format(time.RFC3339)))
+			putNode(time.Now().Add(made))
 			l.start(1)
 			eventually(t, "the new machine is let in, or told of", func() error {
 				alerts, err := a.client.Alerts(ctx, "cluster", 10)
@@ -91,4 +96,38 @@ func TestRemovedNode(t *testing.T) {
 	eventually(t, "one is missed", members("1 1"))
 	server.Delete(t, object)
 	eventually(t, "it is missed no more", members("1 0"))
+}
+
+// TestHostChangesAddress verifies that a host is reached at its new address, without a restart and without an alert.
+func TestHostChangesAddress(t *testing.T) {
+	t.Parallel()
+	l := newClusterLab(t, 2)
+	l.detect = true
+	a, b := l.start(0), l.start(1)
+	moving := l.nodes[1]
+	b.add(moving.pod("web-1"))
+	a.knows("web-1")
+
+	next := l.addr(100)
+	change := fmt.Sprintf("ip addr del %s/24 dev lan0 && ip addr add %s/24 dev lan0", l.addr(1), next)
+	moving.must(exec.Command("nsenter", "--net=/run/netns/"+moving.name, "sh", "-c", change).Run())
+	eventually(t, "the host answers at its new address", func() error {
+		s, err := a.client.ClusterStatus(ctx)
+		a.n.must(err)
+		hasMoved := func(m api.ClusterMember) bool {
+			return m.Address == next.String()+":7946" && m.State == "alive" && m.Error == ""
+		}
+		if !slices.ContainsFunc(s.Members, hasMoved) {
+			return fmt.Errorf("%+v", s.Members)
+		}
+		return nil
+	})
+
+	b.add(moving.pod("web-2"))
+	a.knows("web-2")
+	for _, p := range []*process{a, b} {
+		if alerts, err := p.client.Alerts(ctx, "cluster", 10); err != nil || len(alerts) > 0 {
+			t.Errorf("got the alerts %s, %v; want none", alerts, err)
+		}
+	}
 }

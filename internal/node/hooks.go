@@ -94,6 +94,7 @@ func (n *Node) connectChanges() {
 	n.Outage.Connect(outage.Hooks{
 		Publish:    n.Cluster.PublishEarlier,
 		Published:  n.Cluster.WorkloadsOf,
+		Replaced:   n.Cluster.WasReplaced,
 		Leading:    n.Kubernetes.Leading,
 		Alerts:     n.Alerting.OfKind,
 		CloseAlert: n.Alerting.Close,

@@ -3,12 +3,14 @@ package outage
 import (
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/alert"
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/fanout"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/count"
 )
@@ -84,11 +86,37 @@ func (m *Monitor) checkNodes() {
 	for _, n := range m.overdue(m.Down(missing), m.isReporter()) {
 		a := m.newAlert(alert.DaemonDown, alert.High)
 		a.Reason = fmt.Sprintf("the daemon of %s has not answered since %s: %s", n.Node, n.Since.UTC().Format(time.RFC3339), n.Effect)
+		a.Server = alert.Party{Service: nodePeer + n.Node}
+		// The episode gives it an ID of its own, so that it can be closed alone.
+		a.Details = &alert.Details{Episode: fmt.Sprintf("absence of %s since %s", n.Node, n.Since.UTC().Format(time.RFC3339))}
 		a.Advice = fmt.Sprintf("repair that daemon; to allow all traffic meanwhile: %s", command.AllModes("learn"))
 		if m.env.Config.Kubernetes == nil {
 			a.Advice += fmt.Sprintf(", here and on that host; if it is gone for good: %s", command.ForgetNode(n.Node))
 		}
 		m.env.Alerts.Send(a)
+	}
+}
+
+// nodePeer is followed by the name of a node in the name of a peer; see [identity.NodeName].
+const nodePeer = "node:"
+
+// closeEnded closes the alerts that ask for the repair of a node whose machine has been removed or replaced.
+func (m *Monitor) closeEnded() {
+	roster := sync.OnceValue(m.env.Hub.Roster)
+	for _, a := range slices.Concat(m.hooks.Alerts(alert.DaemonDown), m.hooks.Alerts(alert.InvalidConfig)) {
+		node, isAboutNode := identity.NodeName(a.Server.Service)
+		if a.Kind == alert.InvalidConfig {
+			node, isAboutNode = a.Node, true
+		}
+		// Without Kubernetes, a host cannot tell a removed node from one that it has never met.
+		canTell := m.env.Config.Kubernetes != nil || a.Node == m.env.Config.Node
+		if !isAboutNode || !canTell || !a.Details.Acked.IsZero() {
+			continue
+		}
+		// An alert about the configuration may come from the new machine.
+		if roster().Of(node) == fanout.NodeRemoved || a.Kind == alert.DaemonDown && m.hooks.Replaced(node) {
+			m.hooks.CloseAlert(a.ID)
+		}
 	}
 }
 

@@ -55,6 +55,8 @@ type Hooks struct {
 	Publish func(gossip.Record) error
 	// Published returns the number of workloads that a node has announced to the cluster.
 	Published func(node string) int
+	// Replaced reports whether a node has just been admitted with a new machine.
+	Replaced func(node string) bool
 	// Leading reports whether the Kubernetes API has elected this daemon.
 	Leading func() bool
 	// Alerts returns the retained alerts of all nodes that have a kind.
@@ -91,6 +93,7 @@ func (m *Monitor) Run(ctx context.Context) error {
 		m.ConfirmGrace()
 		m.forgetFailedStarts()
 		m.checkNodes()
+		m.closeEnded()
 		m.checkRenames()
 	})
 }

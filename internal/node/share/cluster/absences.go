@@ -1,19 +1,41 @@
 package cluster
 
 import (
+	"maps"
 	"sync"
 	"time"
 )
 
-// absences tracks the nodes that have published endpoints and are not live members.
+// absences tracks the known nodes that are not live members.
 type absences struct {
-	mu      sync.Mutex
-	missed  map[string]time.Time // when each node was first missed, if its time of death is unknown
-	expired map[string]bool      // absent for longer than the grace period, so their endpoints are ignored
+	mu     sync.Mutex
+	byNode map[string]absence
 }
 
-func newAbsences() *absences {
-	return &absences{missed: map[string]time.Time{}, expired: map[string]bool{}}
+type absence struct {
+	missed  time.Time // when the node was first missed, if its time of death is unknown
+	removed time.Time // since when it counts as removed; zero while it is only missing
+	expired bool      // it was removed, or missing for longer than the grace period, so its endpoints are ignored
+	thinned bool      // some of its endpoints are withdrawn, because Kubernetes has deleted their pods
+}
+
+func newAbsences() *absences { return &absences{byNode: map[string]absence{}} }
+
+// update edits the absence of a node, and returns it as it was before.
+func (a *absences) update(node string, edit func(*absence)) (before absence) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	before = a.byNode[node]
+	after := before
+	edit(&after)
+	a.byNode[node] = after
+	return before
+}
+
+func (a *absences) of(node string) absence {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.byNode[node]
 }
 
 // since returns when a node stopped being alive. If that is unknown, the first call records now as that time.
@@ -21,35 +43,44 @@ func (a *absences) since(node string, died, now time.Time) time.Time {
 	if !died.IsZero() {
 		return died
 	}
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if a.missed[node].IsZero() {
-		a.missed[node] = now
-	}
-	return a.missed[node]
+	a.update(node, func(x *absence) {
+		if x.missed.IsZero() {
+			x.missed = now
+		}
+	})
+	return a.of(node).missed
 }
 
-// expire records that the grace period of a node has passed.
-func (a *absences) expire(node string) (wasExpired bool) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	wasExpired = a.expired[node]
-	a.expired[node] = true
-	return wasExpired
+// setRemoved records whether a node counts as removed.
+func (a *absences) setRemoved(node string, removed bool, now time.Time) {
+	a.update(node, func(x *absence) {
+		if !removed {
+			x.removed = time.Time{}
+		} else if x.removed.IsZero() {
+			x.removed = now
+		}
+	})
 }
 
-// end records that a node is alive.
-func (a *absences) end(node string) (wasExpired bool) {
+// end records that a node is alive, and reports whether any of its endpoints were withdrawn.
+func (a *absences) end(node string) (withdrawn bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	wasExpired = a.expired[node]
-	delete(a.expired, node)
-	delete(a.missed, node)
-	return wasExpired
+	x := a.byNode[node]
+	delete(a.byNode, node)
+	return x.expired || x.thinned
 }
 
-func (a *absences) isExpired(node string) bool {
+// keepOnly drops the nodes that are no longer known.
+func (a *absences) keepOnly(known map[string]time.Time) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	return a.expired[node]
+	maps.DeleteFunc(a.byNode, func(node string, _ absence) bool {
+		_, isKnown := known[node]
+		return !isKnown
+	})
 }
+
+func (a *absences) isExpired(node string) bool { return a.of(node).expired }
+
+func (a *absences) isRemoved(node string) bool { return !a.of(node).removed.IsZero() }

@@ -32,7 +32,7 @@ func (c *Member) receiveEndpoints(changes []gossip.Change) {
 	view := c.index.View()
 	changed := false
 	for _, x := range changes {
-		if x.Owner != c.cfg.Node && (!reserved(x.Key) || x.Key == routersKey) && !c.absences.isExpired(x.Owner) {
+		if x.Owner != c.cfg.Node && (!reserved(x.Key) || x.Key == routersKey) {
 			updated := c.receiveEndpoint(view, x.Owner, x.Key)
 			changed = changed || updated
 		}
@@ -55,7 +55,7 @@ func reserved(key string) bool { return strings.HasPrefix(key, "@") }
 func (c *Member) applyRegranted(view *identity.View) bool {
 	changed := false
 	for _, r := range c.claims.takeChanged() {
-		if r.Node != c.cfg.Node && !c.absences.isExpired(r.Node) {
+		if r.Node != c.cfg.Node {
 			updated := c.receiveEndpoint(view, r.Node, r.Key)
 			changed = changed || updated
 		}
@@ -70,7 +70,7 @@ func (c *Member) receiveEndpoint(view *identity.View, owner, key string) bool {
 	}
 	id := endpointID(owner, key)
 	value, exists := c.State.Entry(owner, gossip.Endpoints, key)
-	if !exists {
+	if !exists || c.absences.isExpired(owner) {
 		c.claims.ungrant(owner, key)
 		return c.index.Withdraw(id, identity.SourceGossip)
 	}
@@ -92,8 +92,7 @@ func (c *Member) receiveEndpoint(view *identity.View, owner, key string) bool {
 	return c.index.Upsert(w)
 }
 
-// checkMembers restores the workloads of nodes that returned, and withdraws those of nodes that have been dead for
-// longer than the grace period, because their addresses may have been reused. It returns [Member.absentOwners].
+// checkMembers restores the workloads of nodes that returned, and checks the absent ones. It returns [Member.absentOwners].
 func (c *Member) checkMembers() (absent []string) {
 	c.applying.Lock()
 	defer c.applying.Unlock()
@@ -112,17 +111,24 @@ func (c *Member) checkMembers() (absent []string) {
 	if reowned || regranted {
 		c.dataplane.ReconcilePeers("cluster: claims")
 	}
+
 	for _, owner := range owners {
-		switch {
-		case owner == c.cfg.Node: // never absent
-		case alive[owner]:
-			c.addEndpoints(owner)
-		default:
+		if _, isMember := since[owner]; !isMember {
+			since[owner] = time.Time{}
+		}
+		if !alive[owner] && owner != c.cfg.Node {
 			absent = append(absent, owner)
-			absentSince := c.absences.since(owner, since[owner], now)
-			if now.Sub(absentSince) > c.settings.Grace {
-				c.removeEndpoints(owner)
-			}
+		}
+	}
+	c.absences.keepOnly(since)
+	isRemoved := c.retired()
+	for node, changed := range since {
+		switch {
+		case node == c.cfg.Node: // never absent
+		case alive[node]:
+			c.addEndpoints(node)
+		default:
+			c.checkAbsent(node, c.absences.since(node, changed, now), isRemoved(node))
 		}
 	}
 	return absent
@@ -138,27 +144,11 @@ func aliveNodes(members []gossip.Member) map[string]bool {
 
 // addEndpoints ends the absence of a node, and restores its workloads if they were withdrawn.
 func (c *Member) addEndpoints(owner string) {
-	wasExpired := c.absences.end(owner)
-	if wasExpired {
+	wasWithdrawn := c.absences.end(owner)
+	if wasWithdrawn {
 		c.log.Info("node is back, its workloads are known again", "node", owner)
 		c.receiveEndpoints(c.endpointsOf(owner))
 	}
-}
-
-// removeEndpoints marks a node as expired, and withdraws its workloads unless that was already done.
-func (c *Member) removeEndpoints(owner string) {
-	wasExpired := c.absences.expire(owner)
-	if wasExpired {
-		return
-	}
-	list := c.endpointsOf(owner)
-	c.log.Warn("node is dead, its workloads lose their identity", "node", owner, "count", len(list), "after", c.settings.Grace)
-	for _, x := range list {
-		c.index.Withdraw(endpointID(owner, x.Key), identity.SourceGossip)
-	}
-	c.receiveHost(owner) // removes the address of an expired node
-	c.receiveRouters(owner)
-	c.dataplane.ReconcilePeers("cluster: " + owner + " is dead")
 }
 
 // endpointsOf returns a change for every endpoint of a node.

@@ -148,6 +148,17 @@ func (c *Member) hostEntries() []gossip.Entry {
 	return []gossip.Entry{{Key: hostKey, Value: value}}
 }
 
+// followAddress publishes the description of this node again when its address has changed.
+func (c *Member) followAddress() {
+	if c.cfg.Kubernetes != nil {
+		return
+	}
+	if at := c.member(c.cfg.Node).Address; at != c.advertised {
+		c.advertised = at
+		c.publish()
+	}
+}
+
 // receiveHost applies the description of another member, or its absence.
 func (c *Member) receiveHost(owner string) {
 	if c.cfg.Kubernetes != nil {

@@ -3,10 +3,8 @@ package cluster
 import (
 	"context"
 	"fmt"
-	"net/netip"
 
 	"github.com/bulkhead-firewall/bulkhead/gossip"
-	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/desired"
 	"github.com/bulkhead-firewall/bulkhead/internal/version"
 )
@@ -16,6 +14,7 @@ func (c *Member) Join(ctx context.Context) error {
 	if c == nil {
 		return nil
 	}
+	c.joined = c.now()
 	c.life, c.cancel = context.WithCancel(ctx)
 	conf, err := c.gossipConfig()
 	if err != nil {
@@ -102,13 +101,16 @@ func (c *Member) gossipConfig() (gossip.Config, error) {
 		Trust:     c.desired.Signing.Hash(),
 		Alarm:     c.onAlarm,
 		Orphaned:  c.departures.add,
+		Removed:   c.absences.isRemoved,
 	}
 	for name, handle := range c.hub.Handlers() {
 		conf.Handlers[name] = c.whenReady(handle)
 	}
 	if c.cfg.Kubernetes != nil {
-		anyLabels := func(identity.Labels) bool { return true }
-		conf.Nodes = func() []netip.Addr { return c.index.View().NodesWith(anyLabels) }
+		conf.Nodes = c.missingAddrs
+	}
+	if c.adjust != nil {
+		c.adjust(&conf)
 	}
 	var err error
 	if conf.Key, err = nodeKey(c.cfg.StateDir); err != nil {

@@ -4,6 +4,7 @@ package cluster
 
 import (
 	"context"
+	"net/netip"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -45,6 +46,7 @@ type Member struct {
 	hub        *fanout.Hub
 	calls      calls
 	journal    *journal
+	adjust     func(*gossip.Config) // nil except in simulations
 
 	// Workloads and nodes.
 	announced  atomic.Bool // this node's own endpoints are published
@@ -55,8 +57,9 @@ type Member struct {
 	hosts      hosts
 	routers    routers
 	starts     starts
-	excluded   []string          // see noteExcluded; used only by routineCluster
-	newKeys    chan gossip.Alarm // of known nodes that present another key
+	excluded   atomic.Pointer[[]string] // see noteExcluded
+	doubts     doubts
+	advertised netip.AddrPort // see followAddress; used only by routineCluster
 
 	// Policies and modes.
 	queue        *keyQueue
@@ -71,6 +74,7 @@ type Member struct {
 	departures departures
 
 	ready   chan struct{} // closed when this node can serve requests
+	joined  time.Time     // when Join was called
 	life    context.Context
 	cancel  context.CancelFunc
 	tasks   sync.WaitGroup // requests in progress
@@ -103,7 +107,7 @@ func New(e env.Env, alerts *alerting.Pipeline, desired *desired.State, setup *ne
 		claims:       newClaims(r, e.Config.Cluster.NodePodBlocks),
 		absences:     newAbsences(),
 		starts:       starts{byWorkload: map[string]*start{}},
-		newKeys:      make(chan gossip.Alarm, 16),
+		doubts:       doubts{byNode: map[string]*doubt{}},
 		queue:        newKeyQueue(),
 		refusals:     newRefusals(r),
 		rollout:      newRollout(),
@@ -120,9 +124,12 @@ const followEvery = time.Second
 
 // routineCluster applies changes from other nodes until ctx ends.
 func (c *Member) routineCluster(ctx context.Context) error {
-	if err := store.ReadValue(c.store, store.ExcludedNodes, &c.excluded); err != nil {
+	var excluded []string
+	if err := store.ReadValue(c.store, store.ExcludedNodes, &excluded); err != nil {
 		c.log.Warn("excluded nodes not restored", "err", err)
 	}
+	c.excluded.Store(&excluded)
+	c.publishMachine()
 	tick := aligned.Tick(followEvery)
 	for {
 		select {
@@ -130,13 +137,14 @@ func (c *Member) routineCluster(ctx context.Context) error {
 			return nil
 		case <-c.State.Changed():
 			c.applyChanges()
-		case alarm := <-c.newKeys:
-			c.checkNewKey(ctx, alarm)
+		case <-c.kubernetes.NodesChanged():
+			c.publishMachine()
 		case <-tick:
 			tick = aligned.Tick(followEvery)
 			absent := c.checkMembers()
 			c.noteExcluded(absent)
 			c.publishRouters()
+			c.followAddress()
 			c.warnIfNotJoined()
 			c.warnIfUDPBlocked()
 			c.warnIfBehind()
@@ -177,5 +185,5 @@ func (c *Member) Run(ctx context.Context) error {
 	}
 	routineJournal := func(ctx context.Context) error { return c.journal.run(ctx, c.State) }
 	return routine.Group(ctx, c.routineCluster, c.routineReplicatedKeys, c.routineSwitch, c.routineEdges, c.routineHandover,
-		c.routineEnded, c.routineSetup, c.routineSharedAlerts, routineJournal)
+		c.routineReplaced, c.routineEnded, c.routineSetup, c.routineSharedAlerts, routineJournal)
 }

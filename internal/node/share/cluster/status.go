@@ -61,7 +61,7 @@ func (c *Member) nodeStates() []api.ClusterBook {
 	return out
 }
 
-// members lists the current members and nodes whose endpoints were restored from the store.
+// members lists the current members and nodes whose endpoints were restored from the store, except removed ones.
 func (c *Member) members() []api.ClusterMember {
 	out := []api.ClusterMember{}
 	seen := map[string]bool{}
@@ -87,6 +87,9 @@ func (c *Member) members() []api.ClusterMember {
 			out = append(out, c.unseenMember(owner))
 		}
 	}
+	out = slices.DeleteFunc(out, func(m api.ClusterMember) bool {
+		return m.State == string(gossip.Dead) && c.absences.isRemoved(m.Node)
+	})
 	workloads := map[string]int{}
 	for _, w := range c.index.View().Workloads {
 		if w.Local {

@@ -63,6 +63,7 @@ type API struct {
 	recorder  *live.Recorder // of Events at pods and this node
 	posted    postedEvents
 	history   history
+	orphans   orphans
 	installed atomic.Pointer[time.Time] // see InstalledAt
 
 	mu           sync.Mutex
@@ -90,6 +91,8 @@ type API struct {
 
 	changed   chan struct{} // size 1: policies is not empty
 	batchFull chan struct{} // size 1: unstored has apiStoreBatch objects
+
+	nodesChanged chan struct{} // size 1; see NodesChanged
 }
 
 // objectKey returns the store key of an object, such as "pods/shop/web-0".
@@ -126,6 +129,8 @@ func NewAPI(e env.Env, desired *desired.State, dp *dataplane.Manager, inventory 
 		updated:      make(chan struct{}),
 		changed:      make(chan struct{}, 1),
 		batchFull:    make(chan struct{}, 1),
+		nodesChanged: make(chan struct{}, 1),
+		orphans:      orphans{pods: map[string]identity.Workload{}},
 	}
 	k.inventory.kubernetes = k
 	k.history.since = uint64(k.now().Unix()) - 1 // changes are numbered by their time; see nextNumber

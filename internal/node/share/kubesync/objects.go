@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/routine"
 	"github.com/bulkhead-firewall/bulkhead/kube/live"
 )
 
@@ -87,6 +88,9 @@ func (k *API) record(o *live.Object) bool {
 			return false
 		}
 	}
+	if o.Kind == live.Nodes {
+		k.orphans.giveBack(k.index, o.Name)
+	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if o.Kind != live.Pods {
@@ -105,6 +109,9 @@ func (k *API) record(o *live.Object) bool {
 func (k *API) drop(kind live.Kind, name string) {
 	if kind == live.Pods {
 		k.dropPod(name)
+	}
+	if kind == live.Nodes && name != k.cfg.Node {
+		k.orphans.take(k.index, name)
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -144,6 +151,9 @@ func (k *API) use(kind live.Kind, versions ...*knownObject) {
 	k.lintWithinLocked(lintLater)
 	k.mu.Unlock()
 	k.dataplane.ReconcilePeers(string(kind))
+	if kind == live.Nodes {
+		routine.Wake(k.nodesChanged)
+	}
 }
 
 // describe adds the namespaces, nodes and Services of the API server to the given maps.

@@ -21,7 +21,7 @@ const viewBatch = 4096
 func (k *API) ReplacePods(read func(put func(*live.Object)) error) error {
 	unlisted := make(map[string]struct{}, k.index.Count(identity.SourceKube))
 	k.unlistedPods = unlisted
-	for _, id := range k.index.IDs(identity.SourceKube) {
+	for _, id := range k.orphans.allIDs(k.index) {
 		unlisted[id] = struct{}{}
 	}
 	changedPods := 0
@@ -86,7 +86,7 @@ func (k *API) recordPod(o *live.Object) bool {
 	if wasHere && !here {
 		k.keepLabels(name)
 	}
-	changed := k.index.Upsert(o.Pod)
+	changed := k.orphans.upsert(k.index, o.Pod)
 	k.mu.Lock()
 	if here {
 		k.localPods[name] = o.UID
@@ -110,7 +110,7 @@ func (k *API) dropPod(name string) {
 		k.mu.Unlock()
 		k.announce(name)
 	}
-	k.index.Withdraw(podPrefix+name, identity.SourceKube)
+	k.orphans.withdraw(k.index, podPrefix+name)
 }
 
 // keepLabels copies the labels and service of a deleted pod object to its workload, so that policies keep selecting it.

@@ -1,0 +1,99 @@
+package integration
+
+import (
+	"bytes"
+	"errors"
+	"net"
+	"net/netip"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/memberlist"
+)
+
+// network connects the members of a simulation in memory.
+type network struct {
+	mu         sync.Mutex
+	ports      map[string]*port // by address
+	unanswered int              // packets and connections to addresses without a machine
+}
+
+// port is the connection of one machine. It implements [memberlist.Transport].
+type port struct {
+	network    *network
+	addr       netip.AddrPort
+	advertised netip.AddrPort
+	packets    chan *memberlist.Packet
+	streams    chan net.Conn
+}
+
+func (n *network) plug(addr, advertised netip.Addr) *port {
+	p := &port{
+		network: n, addr: netip.AddrPortFrom(addr, gossipPort), advertised: netip.AddrPortFrom(advertised, gossipPort),
+		packets: make(chan *memberlist.Packet, 256), streams: make(chan net.Conn, 256),
+	}
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.ports[p.addr.String()] = p
+	return p
+}
+
+// takeUnanswered returns the number of calls to addresses without a machine since the last call.
+func (n *network) takeUnanswered() int {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	count := n.unanswered
+	n.unanswered = 0
+	return count
+}
+
+// peer returns the machine at an address, or nil.
+func (p *port) peer(addr string) *port {
+	n := p.network
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.ports[p.addr.String()] != p {
+		return nil
+	}
+	if n.ports[addr] == nil {
+		n.unanswered++
+	}
+	return n.ports[addr]
+}
+
+func (p *port) FinalAdvertiseAddr(string, int) (net.IP, int, error) {
+	return p.advertised.Addr().AsSlice(), gossipPort, nil
+}
+
+func (p *port) WriteTo(b []byte, addr string) (time.Time, error) {
+	if to := p.peer(addr); to != nil {
+		select {
+		case to.packets <- &memberlist.Packet{Buf: bytes.Clone(b), From: net.UDPAddrFromAddrPort(p.addr), Timestamp: time.Now()}:
+		default:
+		}
+	}
+	return time.Now(), nil
+}
+
+func (p *port) DialTimeout(addr string, _ time.Duration) (net.Conn, error) {
+	to := p.peer(addr)
+	if to == nil {
+		return nil, errors.New("no route to host")
+	}
+	client, server := net.Pipe()
+	_ = client.SetDeadline(time.Now().Add(10 * time.Second)) // a pipe has no buffer, and its reader may have ended
+	to.streams <- server
+	return client, nil
+}
+
+func (p *port) PacketCh() <-chan *memberlist.Packet { return p.packets }
+func (p *port) StreamCh() <-chan net.Conn           { return p.streams }
+
+func (p *port) Shutdown() error {
+	p.network.mu.Lock()
+	defer p.network.mu.Unlock()
+	if p.network.ports[p.addr.String()] == p {
+		delete(p.network.ports, p.addr.String())
+	}
+	return nil
+}

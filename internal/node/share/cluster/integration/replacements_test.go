@@ -1,0 +1,203 @@
+package integration
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/fanout"
+)
+
+// replacements has the ways in which a worker ends. Each returns the machine that replaces it.
+var replacements = []struct {
+	name    string
+	replace func(*pool, *machine) *machine
+}{
+	{"drained", func(p *pool, m *machine) *machine {
+		p.deletePod(m)
+		m.Index.Withdraw(m.pod(), m.Index.View().Workload(m.pod()).Source)
+		m.Cluster.WorkloadChanged(m.pod())
+		p.awaitNoIdentity(m)
+		p.fail(m)
+		p.deleteNode(m)
+		return p.next()
+	}},
+	{"killed, and its addresses are used again", func(p *pool, m *machine) *machine {
+		p.fail(m)
+		p.await("its pod keeps its identity", 0, func(o *machine) bool { return o.knowsPod(m) })
+		p.deleteNode(m)
+		p.awaitNoIdentity(m)
+		p.deletePod(m)
+		next := p.next()
+		next.addr, next.podAddr = m.addr, m.podAddr
+		return next
+	}},
+	{"killed, and its name is used again", func(p *pool, m *machine) *machine {
+		p.fail(m)
+		p.deletePod(m)
+		p.awaitNoIdentity(m)
+		p.deleteNode(m)
+		next := p.next()
+		next.name = m.name
+		return next
+	}},
+	{"its name is used again before it is missed", func(p *pool, m *machine) *machine {
+		p.powerOff(m)
+		p.deletePod(m)
+		p.deleteNode(m)
+		next := p.next()
+		next.name = m.name
+		return next
+	}},
+	{"lingering", func(p *pool, m *machine) *machine {
+		p.putNode(m, `"deletionTimestamp": "2000-01-01T00:00:00Z",`, "")
+		p.await("it is present while it answers", 0, func(o *machine) bool { return o.presence(m) == fanout.NodePresent })
+		p.fail(m)
+		p.await("it is removed", 0, func(o *machine) bool { return o.presence(m) == fanout.NodeRemoved })
+		p.deletePod(m)
+		p.deleteNode(m)
+		return p.next()
+	}},
+	{"reimaged", func(p *pool, m *machine) *machine {
+		p.fail(m)
+		p.deletePod(m)
+		return p.reimage(m)
+	}},
+	{"reimaged before it is missed", func(p *pool, m *machine) *machine {
+		p.powerOff(m)
+		p.deletePod(m)
+		return p.reimage(m)
+	}},
+}
+
+// replace replaces a worker in one of the ways, and checks that nothing of it is left.
+func (p *pool) replace(m *machine, way int) *machine {
+	p.t.Helper()
+	r := replacements[way%len(replacements)]
+	next := p.join(r.replace(p, m))
+	p.await(r.name+": no node is missing, and the old pod is unknown", 2*time.Second, func(o *machine) bool {
+		_, missing := o.Hub.Nodes()
+		return len(missing) == 0 && o.Index.Find("shop", m.pod()) == nil
+	})
+	p.expectNoAlerts(r.name)
+	return next
+}
+
+func (p *pool) expectNoAlerts(when string) {
+	p.t.Helper()
+	for _, m := range p.running {
+		if alerts := m.openAlerts(); len(alerts) > 0 {
+			p.t.Fatalf("%s: %s has the alerts %q", when, m.name, alerts)
+		}
+	}
+}
+
+func (p *pool) awaitAlert(text string) {
+	p.t.Helper()
+	p.await("an alert with "+text, 2*time.Minute, func(o *machine) bool {
+		return slices.ContainsFunc(o.openAlerts(), func(reason string) bool { return strings.Contains(reason, text) })
+	})
+}
+
+func TestReplacement(t *testing.T) {
+	for way, r := range replacements {
+		t.Run(r.name, func(t *testing.T) {
+			simulate(t, func(p *pool) {
+				p.replace(p.join(p.next()), way)
+				time.Sleep(30 * time.Second) // alarms about keys are delayed
+				p.expectNoAlerts("later")
+			})
+		})
+	}
+}
+
+func TestScaleDownRaisesNoAlert(t *testing.T) {
+	for name, node := range map[string]struct{ metadata, spec string }{
+		"Karpenter":          {metadata: `"deletionTimestamp": "2000-01-01T00:00:00Z",`},
+		"Cluster Autoscaler": {spec: `"taints": [{"key": "other"}, {"key": "ToBeDeletedByClusterAutoscaler"}]`},
+	} {
+		t.Run(name, func(t *testing.T) {
+			simulate(t, func(p *pool) {
+				m := p.join(p.next())
+				p.putNode(m, node.metadata, node.spec)
+				p.fail(m)
+				time.Sleep(time.Minute) // memberlist gossips to a dead member for a while
+				p.network.takeUnanswered()
+				time.Sleep(2 * time.Minute)
+
+				p.expectNoAlerts("while the Node lingers")
+				if calls := p.network.takeUnanswered(); calls > 0 {
+					t.Errorf("got %d calls to its address, want none", calls)
+				}
+				p.await("its pod and its key stay with their objects", 0, func(o *machine) bool {
+					return o.knowsPod(m) && o.Cluster.State.KeyOf(m.name) != nil
+				})
+			})
+		})
+	}
+}
+
+func TestAlertEndsWithItsNode(t *testing.T) {
+	simulate(t, func(p *pool) {
+		deleted, reimaged := p.join(p.next()), p.join(p.next())
+		p.putNode(deleted, "", `"taints": [{"key": "node.kubernetes.io/unreachable"}]`)
+		p.fail(deleted)
+		p.fail(reimaged)
+		p.awaitAlert("the daemon of " + deleted.name)
+		p.awaitAlert("the daemon of " + reimaged.name)
+
+		p.deleteNode(deleted)
+		p.await("only the alert about the other node is open", 15*time.Second, func(o *machine) bool {
+			open := o.openAlerts()
+			return len(open) == 1 && strings.Contains(open[0], reimaged.name)
+		})
+		p.join(p.reimage(reimaged))
+		p.await("no alert is open", 15*time.Second, func(o *machine) bool { return len(o.openAlerts()) == 0 })
+	})
+}
+
+// A kubelet registers its Node again after a user has deleted it.
+func TestDeletedNodeThatStillRuns(t *testing.T) {
+	simulate(t, func(p *pool) {
+		m := p.join(p.next())
+		p.deleteNode(m)
+		time.Sleep(2 * time.Minute)
+		p.await("it stays while it answers", 0, func(o *machine) bool { return o.presence(m) == fanout.NodePresent && o.knowsPod(m) })
+
+		p.fail(m)
+		p.awaitNoIdentity(m)
+		p.putNode(m, "", "")
+		p.await("its pod is back", 0, func(o *machine) bool { return o.presence(m) == fanout.NodeMissing && o.knowsPod(m) })
+	})
+}
+
+func TestOtherKeyIsRefused(t *testing.T) {
+	for name, isReimaged := range map[string]bool{"the Node is unchanged": false, "it only announces the address of the Node": true} {
+		t.Run(name, func(t *testing.T) {
+			simulate(t, func(p *pool) {
+				m := p.join(p.next())
+				key := m.Cluster.State.KeyOf(m.name)
+				p.fail(m)
+				p.deletePod(m)
+
+				other, successor := p.reimage(m), p.reimage(m)
+				if isReimaged {
+					p.putNode(successor, "", "")
+					other.addr = p.next().addr
+				}
+				p.start(other, m.addr)
+				p.awaitAlert("presents a different key")
+				time.Sleep(2 * time.Minute)
+				p.await("the old key is pinned", 0, func(o *machine) bool {
+					return o.presence(m) == fanout.NodeMissing && key.Equal(o.Cluster.State.KeyOf(m.name))
+				})
+
+				p.powerOff(other)
+				p.putNode(successor, "", "")
+				time.Sleep(time.Minute) // it boots
+				p.join(successor)
+			})
+		})
+	}
+}
