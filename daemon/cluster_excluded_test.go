@@ -25,7 +25,9 @@ func TestExcludedNode(t *testing.T) {
 		return fmt.Sprintf("apiVersion: v1\nkind: Pod\nmetadata: {name: %s-%s, namespace: bulkhead-system, labels: {app.kubernetes.io/name: bulkhead, app.kubernetes.io/component: %[1]s}}\n"+
 			"spec: {nodeName: %[2]s, hostNetwork: true}\nstatus: {phase: Pending}", component, node)
 	}
-	server.Apply(t, strings.Join([]string{"apiVersion: v1\nkind: Node\nmetadata: {name: " + other + ", creationTimestamp: '2020-01-01T00:00:00Z'}", chartPod("daemon", l.nodes[0].name), chartPod("holder", other),
+	otherNode := fmt.Sprintf("apiVersion: v1\nkind: Node\nmetadata: {name: %s, creationTimestamp: '2020-01-01T00:00:00Z'}\n"+
+		"status: {addresses: [{type: InternalIP, address: %s}]}", other, l.addr(1))
+	server.Apply(t, strings.Join([]string{otherNode, chartPod("daemon", l.nodes[0].name), chartPod("holder", other),
 		"apiVersion: v1\nkind: Pod\nmetadata: {name: web, namespace: shop}\nspec: {nodeName: " + other + "}\nstatus: {phase: Running, podIP: 198.51.100.9}"}, "\n---\n"))
 	l.lines = config
 	a := l.start(0)

@@ -18,6 +18,8 @@ func TestRuleForAPIServerAdmitsAgents(t *testing.T) {
 	registered, observed := Edge{Key: key, Decision: Decision{Accepted: true}}, Edge{Key: key, AtServer: Tally{Allowed: 1}}
 	refused, tunnel := Edge{Key: key, Decision: Decision{At: time.Now()}}, Edge{Key: key, AtClient: Tally{Allowed: 1}}
 	refused.Client = agent
+	scraped := observed
+	scraped.Client, scraped.Port = anyNode, 9000
 	tunnel.Client, tunnel.Server = agent, End{Kind: identity.World, Addr: netip.MustParseAddr("203.0.113.1")}
 
 	for _, tt := range []struct {
@@ -38,14 +40,16 @@ func TestRuleForAPIServerAdmitsAgents(t *testing.T) {
 		ix := identity.NewIndex("n1")
 		client, server := netip.MustParseAddr("198.51.100.1"), netip.MustParseAddr("198.51.100.2")
 		ix.Upsert(identity.Workload{ID: "agent", Namespace: tt.namespace, Name: "agent-1", Service: identity.Service{Namespace: tt.namespace, Name: "agent"},
-			Labels: identity.Labels{tt.label: "konnectivity-agent"}, Addrs: []netip.Addr{client}, Source: identity.SourceKube})
+			Labels: identity.Labels{tt.label: "konnectivity-agent"}, Addrs: []netip.Addr{client}, Local: true, Source: identity.SourceCNI})
 		ix.Upsert(identity.Workload{ID: "hook", Namespace: "shop", Name: "hook-1", Service: hook.Service,
-			Labels: identity.Labels{"app": "hook"}, Addrs: []netip.Addr{server}, Source: identity.SourceKube})
+			Labels: identity.Labels{"app": "hook"}, Addrs: []netip.Addr{server}, Local: true, Source: identity.SourceCNI})
+		ix.SetServices([]identity.KubeService{{Namespace: "default", Name: "kubernetes",
+			Endpoints: []identity.Endpoint{{Addr: netip.MustParseAddr("192.0.2.1"), Protocol: identity.TCP, Port: 443}}}})
 		v := ix.View()
 
 		var policies []policy.Policy
 		shown := false
-		for _, s := range Suggest(tt.edges, v, tt.options) {
+		for _, s := range Suggest(append(tt.edges, scraped), v, tt.options) {
 			if s.Policy != nil {
 				policies = append(policies, *s.Policy)
 			}

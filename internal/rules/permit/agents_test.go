@@ -34,8 +34,12 @@ func TestCallOfAPIServerIncludesAgents(t *testing.T) {
 
 		err := w.Allow(call)
 		edits, _ := w.Edits()
-		if got := w.Result().Evaluate(v, fromAgent).Verdict; err != nil || got != policy.Allow || len(edits) != len(isolated) {
-			t.Errorf("%s: got %v, %v with %d edits; want allow, and an edit in each isolated namespace", isolated, got, err, len(edits))
+		edited := map[string]bool{}
+		for _, e := range edits {
+			edited[e.Key.Namespace] = true
+		}
+		if got := w.Result().Evaluate(v, fromAgent).Verdict; err != nil || got != policy.Allow || len(edited) != len(isolated) {
+			t.Errorf("%s: got %v, %v with edits in %v; want allow, and edits in each isolated namespace", isolated, got, err, edited)
 		}
 		if !strings.Contains(strings.Join(w.Notes(), "\n"), "can call through kube-system/agent") {
 			t.Errorf("%s: got the notes %q, want one about the agent", isolated, w.Notes())
