@@ -101,7 +101,7 @@ func (g *generator) definition(kind nativeKind, root *jsonschema.Schema) node {
 			column("Reason", text, `.status.conditions[?(@.type=="Enforced")].reason`, "why it is enforced or not"),
 			column("Would-Deny", integer, ".status.shadow.wouldDeny", "connections that a shadow would deny"))
 	}
-	columns = append(columns, column("Age", "date", ".metadata.creationTimestamp", ""))
+	columns = append(columns, column("Age", "date", ".metadata.creationTimestamp", "time since its creation"))
 	return node{
 		"apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition",
 		"metadata": node{"name": kind.plural + "." + group},

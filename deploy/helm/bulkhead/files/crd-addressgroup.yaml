@@ -30,7 +30,7 @@ spec:
       jsonPath: .status.nodes
       name: Nodes
       type: integer
-    - description: ""
+    - description: time since its creation
       jsonPath: .metadata.creationTimestamp
       name: Age
       type: date

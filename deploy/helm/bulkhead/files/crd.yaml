@@ -50,7 +50,7 @@ spec:
       jsonPath: .status.shadow.wouldDeny
       name: Would-Deny
       type: integer
-    - description: ""
+    - description: time since its creation
       jsonPath: .metadata.creationTimestamp
       name: Age
       type: date
