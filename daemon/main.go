@@ -178,6 +178,7 @@ func mainCleanup(args []string, stderr io.Writer) int {
 	flags := flag.NewFlagSet("bulkheadd cleanup", flag.ContinueOnError)
 	file := flags.String("config", DefaultConfigFile, "configuration `file` of the daemon")
 	secret := flags.String("gossip-secret", "", "`name` of a Secret in which to generate the gossip key if it has none")
+	standby := flags.Bool("standby", false, "clean up only if no other cleanup process is left on this node")
 	if code, ended := onlyFlags(flags, args, stderr); ended {
 		return code
 	}
@@ -185,7 +186,7 @@ func mainCleanup(args []string, stderr io.Writer) int {
 	defer stop()
 	cfg, err := configOf(flags, *file)
 	if err == nil {
-		err = uninstall.Cleanup(cfg, ctx, *secret, stderr)
+		err = uninstall.Cleanup(cfg, ctx, uninstall.CleanupOptions{GossipSecret: *secret, Standby: *standby}, stderr)
 	}
 	return exitCode(flags, err, stderr)
 }

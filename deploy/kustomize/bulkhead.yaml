@@ -105,7 +105,7 @@ spec:
       jsonPath: .status.nodes
       name: Nodes
       type: integer
-    - description: ""
+    - description: time since its creation
       jsonPath: .metadata.creationTimestamp
       name: Age
       type: date
@@ -262,7 +262,7 @@ spec:
       jsonPath: .status.shadow.wouldDeny
       name: Would-Deny
       type: integer
-    - description: ""
+    - description: time since its creation
       jsonPath: .metadata.creationTimestamp
       name: Age
       type: date
@@ -1459,7 +1459,7 @@ spec:
       jsonPath: .status.shadow.wouldDeny
       name: Would-Deny
       type: integer
-    - description: ""
+    - description: time since its creation
       jsonPath: .metadata.creationTimestamp
       name: Age
       type: date
@@ -2587,6 +2587,21 @@ rules:
 # A node is also cleaned up when the DaemonSet no longer selects it.
 - {apiGroups: [""], resources: [nodes], verbs: [get]}
 ---
+# What the cleanup containers need while the other objects are being deleted.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: bulkhead-cleanup
+  labels:
+    app.kubernetes.io/name: bulkhead
+    app.kubernetes.io/version: "dev"
+rules:
+# A node is cleaned up when the DaemonSet is deleted, and not when a pod is replaced.
+- {apiGroups: [apps], resources: [daemonsets], resourceNames: [bulkhead, bulkhead-holder], verbs: [get, list, watch]}
+# No policy stays Enforced.
+- {apiGroups: [bulkhead.dev], resources: [policies, globalpolicies, addressgroups], verbs: [get, list]}
+- {apiGroups: [bulkhead.dev], resources: [policies/status, globalpolicies/status, addressgroups/status], verbs: [patch]}
+---
 # The built-in roles get the same access to Policy as to NetworkPolicy. admin includes edit, which includes view.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
@@ -2646,6 +2661,18 @@ subjects:
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding
 metadata:
+  name: bulkhead-cleanup
+  labels:
+    app.kubernetes.io/name: bulkhead
+    app.kubernetes.io/version: "dev"
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: bulkhead-cleanup}
+subjects:
+- {kind: ServiceAccount, name: bulkhead, namespace: bulkhead-system}
+- {kind: ServiceAccount, name: bulkhead-holder, namespace: bulkhead-system}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata:
   name: bulkhead-webhook
   labels:
     app.kubernetes.io/name: bulkhead
@@ -2666,7 +2693,7 @@ rules:
 # One elected daemon writes cluster-wide results. RBAC cannot limit create to a name.
 - {apiGroups: [coordination.k8s.io], resources: [leases], verbs: [create]}
 - {apiGroups: [coordination.k8s.io], resources: [leases], resourceNames: [bulkhead], verbs: [get, update]}
-- {apiGroups: [coordination.k8s.io], resources: [leases], resourceNames: [bulkhead-graphs], verbs: [patch]}
+- {apiGroups: [coordination.k8s.io], resources: [leases], resourceNames: [bulkhead-graphs, bulkhead-status], verbs: [patch]}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
@@ -2677,11 +2704,7 @@ metadata:
     app.kubernetes.io/name: bulkhead
     app.kubernetes.io/version: "dev"
 rules:
-# A node is cleaned up when the DaemonSet is deleted, alone or with its namespace, and not when a pod is replaced.
-- apiGroups: [apps]
-  resources: [daemonsets]
-  resourceNames: [bulkhead]
-  verbs: [get, list, watch]
+# A node is also cleaned up when the namespace is deleted.
 - apiGroups: [""]
   resources: [namespaces]
   verbs: [get]
@@ -2690,7 +2713,7 @@ rules:
   resourceNames: [bulkhead-gossip]
   verbs: [watch, patch]
 ---
-# This Lease shows whether the service graphs are current. It contains no names.
+# These Leases show whether the service graphs and the statuses of policies are current. They contain no names.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
@@ -2700,7 +2723,7 @@ metadata:
     app.kubernetes.io/name: bulkhead
     app.kubernetes.io/version: "dev"
 rules:
-- {apiGroups: [coordination.k8s.io], resources: [leases], resourceNames: [bulkhead-graphs], verbs: [get]}
+- {apiGroups: [coordination.k8s.io], resources: [leases], resourceNames: [bulkhead-graphs, bulkhead-status], verbs: [get]}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
@@ -2904,6 +2927,41 @@ spec:
         - {name: state, mountPath: /host/var/lib/bulkhead}
         - {name: cni-cache, mountPath: /host/var/lib/cni, readOnly: true}
         - {name: netns, mountPath: /host/run/netns, readOnly: true, mountPropagation: HostToContainer}
+      # Cleans up the node if the holder's DaemonSet is deleted before this one.
+      - name: cleanup
+        image: ghcr.io/bulkhead-firewall/bulkhead:dev
+        imagePullPolicy: IfNotPresent
+        command: [bulkheadd, cleanup, --config, /etc/bulkhead/bulkheadd.yaml, --standby]
+        env:
+        - {name: BULKHEAD_NODE, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}
+        securityContext:
+          runAsUser: 0
+          capabilities:
+            drop: [ALL]
+            add:
+            - NET_ADMIN    # removing nftables rules
+            - SYS_ADMIN    # entering the pods' network namespaces
+            - DAC_OVERRIDE # CNI directories of another user, as Kubespray creates them
+            - CHOWN        # preserving the owner of their files
+          allowPrivilegeEscalation: false
+          readOnlyRootFilesystem: true
+          seccompProfile: {type: RuntimeDefault}
+          seLinuxOptions: {type: spc_t}
+        resources:
+          requests:
+            cpu: 1m
+            memory: 16Mi
+        volumeMounts:
+        - {name: config, mountPath: /etc/bulkhead, readOnly: true}
+        - {name: run, mountPath: /run/bulkhead}
+        - {name: holder, mountPath: /run/bulkhead-holder}
+        - {name: state, mountPath: /var/lib/bulkhead}
+        - {name: log, mountPath: /var/log/bulkhead}
+        - {name: netns, mountPath: /run/netns, mountPropagation: HostToContainer}
+        - {name: containerd, mountPath: /run/containerd, mountPropagation: HostToContainer}
+        - {name: cni-cache, mountPath: /var/lib/cni, readOnly: true}
+        - {name: cni-conf, mountPath: /etc/cni/net.d}
+        - {name: cni-bin, mountPath: /opt/cni/bin}
       volumes:
       - {name: config, configMap: {name: bulkhead}}
       - {name: run, hostPath: {path: /run/bulkhead, type: DirectoryOrCreate}}

@@ -62,6 +62,7 @@ func TestLife(t *testing.T) {
 		}
 	}
 	awaitRemoval(t, "an installation that is taken back at once leaves nothing on the nodes", clean)
+	removeBackwards(t, chart, clean)
 	installOnDifficultNodes(t, chart)
 	wait.Until(t, "bulkhead-cni in both chains", func() (any, bool) {
 		got := nodes(t, "cat /etc/cni/net.d/*.conflist")
@@ -140,6 +141,9 @@ func TestLife(t *testing.T) {
 		t.Errorf("while the daemon was replaced: %s", events)
 	}
 
+	kubectl(sealed, "apply", "-f", "-")
+	awaitEnforced(t, "True ModeEnforce")
+
 	// The removal comes when an upgrade is stuck, so that one node has no daemon at all.
 	if out, err := cluster("helm", "upgrade", "bulkhead", chart, "--namespace", Namespace, "--reuse-values", "--set", "image.tag=none,image.pullPolicy=Never"); err != nil {
 		t.Error(out)
@@ -147,7 +151,15 @@ func TestLife(t *testing.T) {
 	wait.Text(t, "a daemon without its image", "ErrImageNeverPull", func() string {
 		return kubectl("", "-n", Namespace, "get", "pod", "-l", "app.kubernetes.io/component=daemon")
 	})
-	for _, args := range []string{"helm uninstall bulkhead -n " + Namespace, "kubectl delete crd policies.bulkhead.dev globalpolicies.bulkhead.dev addressgroups.bulkhead.dev", "kubectl delete namespace " + Namespace} {
+	if out, err := cluster("helm", "uninstall", "bulkhead", "--namespace", Namespace); err != nil {
+		t.Error(out)
+	}
+	awaitEnforced(t, "False Removed")
+	for _, args := range []string{
+		"kubectl delete crd policies.bulkhead.dev globalpolicies.bulkhead.dev addressgroups.bulkhead.dev",
+		"kubectl delete clusterrole,clusterrolebinding bulkhead-cleanup",
+		"kubectl delete namespace " + Namespace,
+	} {
 		words := strings.Fields(args)
 		if out, err := cluster(words[0], words[1:]...); err != nil {
 			t.Errorf("%s: %s", args, out)
@@ -167,6 +179,42 @@ func TestLife(t *testing.T) {
 		}
 		return nil
 	})
+}
+
+// sealed is a native policy that changes no verdict of the test.
+const sealed = `
+apiVersion: bulkhead.dev/v1alpha1
+kind: Policy
+metadata: {name: sealed, namespace: shop}
+spec: {podSelector: {matchLabels: {app: late}}, policyTypes: [Ingress]}
+`
+
+// awaitEnforced waits for the status and the reason of the condition Enforced of the policy sealed.
+func awaitEnforced(t *testing.T, want string) {
+	t.Helper()
+	wait.Text(t, "the condition Enforced", want, func() string {
+		return kubectl("", "-n", "shop", "get", "bhp", "sealed", "-o",
+			`jsonpath={range .status.conditions[?(@.type=="Enforced")]}{.status} {.reason}{end}`)
+	})
+}
+
+// removeBackwards installs the chart, and deletes its objects in the worst order: the permissions, the holders, and once
+// those have ended, the daemons.
+func removeBackwards(t *testing.T, chart, clean string) {
+	t.Helper()
+	for _, args := range []string{
+		"helm install bulkhead " + chart + " --wait",
+		"kubectl delete clusterrolebinding,rolebinding,serviceaccount -l app.kubernetes.io/name=bulkhead",
+		"kubectl delete daemonset bulkhead-holder --cascade=foreground",
+		"kubectl delete daemonset bulkhead",
+		"helm uninstall bulkhead",
+	} {
+		words := strings.Fields(args + " --namespace " + Namespace)
+		if out, err := cluster(words[0], words[1:]...); err != nil {
+			t.Fatalf("%s: %s", args, out)
+		}
+	}
+	awaitRemoval(t, "a removal that begins with the permissions and the holders leaves nothing on the nodes", clean)
 }
 
 // awaitRemoval waits until the chart's pods have ended, and onNode prints what it did before the installation.

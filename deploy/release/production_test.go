@@ -44,7 +44,7 @@ func TestProductionValues(t *testing.T) {
 		values, want string
 		count        int
 	}{
-		{"enabled: true", "seLinuxOptions: {type: spc_t}", 4}, // every container
+		{"enabled: true", "seLinuxOptions: {type: spc_t}", 5}, // every container
 		{"", "OnDelete", 0}, // Helm 4 would wait forever
 		{"", "resources: [nodes]", 1},
 		{"", "resources: [nodes], verbs: [get]}", 1}, // for the cleanup; nothing may patch nodes
@@ -57,9 +57,9 @@ func TestProductionValues(t *testing.T) {
 		{"podLabels: {team: a}\npodAnnotations: {team: a}", "\n        team: a", 4},
 		{"podLabels: {app.kubernetes.io/name: other}", "name: other", 0}, // the selector needs ours
 		{"metrics: {serviceMonitor: true, labels: {release: stack}}", "release: stack", 1},
-		{"install: &r {resources: {limits: {memory: 77Mi}}}\nholder: *r\ncleanup: *r", "memory: 77Mi", 3},
+		{"install: &r {resources: {limits: {memory: 77Mi}}}\nholder: *r\ncleanup: *r", "memory: 77Mi", 4},
 		{"teamGroups: [developers]", "system:authenticated", 0},
-		{"", "helm.sh/resource-policy: keep", 3}, // policies, but not service graphs
+		{"", "helm.sh/resource-policy: keep", 7}, // policies and four objects of the cleanup, but not service graphs
 		{"noCNICopy: true", "--no-copy=true", 1},
 	} {
 		if got := strings.Count(renderYAML(t, tt.values), tt.want); got != tt.count {

@@ -31,7 +31,10 @@ type Config struct {
 const requestTimeout = 10 * time.Second
 
 // connect returns a REST client for the API server. It sends no request.
-func (c *Config) connect() (rest.Interface, error) {
+func (c *Config) connect() (rest.Interface, error) { return c.connectAt(50) }
+
+// connectAt is like connect, with a limit in requests per second.
+func (c *Config) connectAt(qps float32) (rest.Interface, error) {
 	var config *rest.Config
 	var err error
 	if c.InCluster {
@@ -44,7 +47,7 @@ func (c *Config) connect() (rest.Interface, error) {
 	}
 	config.UserAgent = c.Agent
 	config.APIPath = "/"
-	config.QPS = 50
+	config.QPS = qps
 	config.Burst = 100
 	return restclient.Dial(config)
 }

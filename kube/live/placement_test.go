@@ -21,13 +21,13 @@ func TestNodeLeavesDaemonSet(t *testing.T) {
 		want       presence
 	}{
 		{"n1", tolerant + `"nodeSelector": {"pool": "a"}`, present},
-		{"n1", tolerant + `"nodeSelector": {"pool": "b"}`, gone},
+		{"n1", tolerant + `"nodeSelector": {"pool": "b"}`, excluded},
 		{"unreadable", tolerant + `"nodeSelector": {"pool": "b"}`, present},
-		{"n1", affinity(`{"matchExpressions": [{"key": "pool", "operator": "NotIn", "values": ["a"]}]}`), gone},
+		{"n1", affinity(`{"matchExpressions": [{"key": "pool", "operator": "NotIn", "values": ["a"]}]}`), excluded},
 		{"n1", affinity(`{"matchExpressions": [{"key": "x", "operator": "Exists"}]}, {"matchFields": [{"key": "metadata.name", "operator": "In", "values": ["n1"]}]}`), present},
 		{"n1", affinity(`{"matchExpressions": [{"key": "pool", "operator": "Newer"}]}`), present},
 		{"n1", `"tolerations": [{"key": "gpu", "value": "1"}]`, present},
-		{"n1", `"tolerations": [{"key": "gpu", "value": "2"}]`, gone},
+		{"n1", `"tolerations": [{"key": "gpu", "value": "2"}]`, excluded},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			var server livetest.Server

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"log/slog"
 	"net/url"
+	"strconv"
 	"sync"
 	"time"
 
@@ -21,6 +22,9 @@ const removalPause = 3 * time.Second
 // terminationGracePeriodSeconds.
 const removalTries = 6
 
+// removalWatch is the timeout of the watch. It is long, because a watch outlives the permission to open the next one.
+const removalWatch = 365 * 24 * time.Hour
+
 // Removal distinguishes the deletion of a DaemonSet from that of one of its pods.
 //
 // Deleting a whole installation also revokes the daemon's permissions, often before its pod is terminated. Removal
@@ -35,13 +39,14 @@ type Removal struct {
 	followed        chan struct{} // closed when the first watch is open
 	once            sync.Once
 
-	mu      sync.Mutex
-	deleted bool // the DaemonSet is deleted, according to the latest response or event
+	mu       sync.Mutex
+	deleted  bool // the DaemonSet is deleted, according to the latest response or event
+	onlyHere bool // it still exists, but no longer selects Node
 }
 
 // NewRemoval returns a Removal for a DaemonSet. It sends no request before Run.
 func NewRemoval(c Config, namespace, name string, log *slog.Logger) (*Removal, error) {
-	connection, err := c.connect()
+	connection, err := c.connectAt(500) // all statuses must be withdrawn before the pod is killed
 	return &Removal{
 		client:    restclient.New(connection, requestTimeout),
 		namespace: namespace,
@@ -93,7 +98,10 @@ func (r *Removal) follow(ctx context.Context) error {
 		return err
 	}
 	r.setDeleted(len(current.Items) == 0 || current.Items[0].DeletionTimestamp != nil)
-	stream, err := r.client.Watch(ctx, r.daemonSets(), r.name, current.Metadata.ResourceVersion)
+	query.Set("watch", "true")
+	query.Set("resourceVersion", current.Metadata.ResourceVersion)
+	query.Set("timeoutSeconds", strconv.Itoa(int(removalWatch/time.Second)))
+	stream, err := r.client.Stream(ctx, restclient.Request{Path: r.daemonSets(), Query: query})
 	if err != nil {
 		return err
 	}
@@ -109,6 +117,7 @@ func (r *Removal) follow(ctx context.Context) error {
 func (r *Removal) setDeleted(deleted bool) {
 	r.mu.Lock()
 	r.deleted = deleted
+	r.onlyHere = r.onlyHere && !deleted
 	r.mu.Unlock()
 }
 
@@ -119,6 +128,7 @@ const (
 	unreachable presence = iota // no response, or a server error
 	present                     // the DaemonSet exists and is not being deleted
 	gone                        // the DaemonSet is absent or being deleted
+	excluded                    // the DaemonSet no longer selects the node
 	refused                     // the permission to read the DaemonSet was revoked
 )
 
@@ -134,8 +144,10 @@ func (r *Removal) query(ctx context.Context) presence {
 		return refused
 	case err != nil:
 		return unreachable
-	case o.DeletionTimestamp != nil || r.namespaceDeleted(ctx) || r.excludesNode(ctx, &o.Spec.Template.Spec):
+	case o.DeletionTimestamp != nil || r.namespaceDeleted(ctx):
 		return gone
+	case r.excludesNode(ctx, &o.Spec.Template.Spec):
+		return excluded
 	}
 	return present
 }
@@ -160,7 +172,9 @@ func (r *Removal) Removed(ctx context.Context) (bool, error) {
 	for try := 1; ; try++ {
 		result := r.query(ctx)
 		r.mu.Lock()
-		r.deleted = r.deleted || result == gone
+		if result == gone || result == excluded {
+			r.deleted, r.onlyHere = true, result == excluded
+		}
 		deleted := r.deleted
 		r.mu.Unlock()
 		switch result {
@@ -171,7 +185,7 @@ func (r *Removal) Removed(ctx context.Context) (bool, error) {
 			if try >= removalTries || (try == 2 && !deleted) {
 				return false, errors.New("the API server does not say")
 			}
-		case gone, refused:
+		case gone, excluded, refused:
 			responses++
 		}
 		if responses == 2 {

@@ -37,12 +37,16 @@ func (s *Source) WriteStatus(ctx context.Context, o Reference, resourceVersion s
 }
 
 func (s *Source) patchStatus(ctx context.Context, o Reference, body map[string]any) error {
+	err := s.client.Do(ctx, restclient.Request{Path: nativePath(o) + "/status", Patch: types.MergePatchType, Body: body}, nil)
+	return s.noteWrite(o.Kind.String()+"/status", "patch", err)
+}
+
+// nativePath returns the path of an object of a native kind, or of their collection if it has no name.
+func nativePath(o Reference) string {
 	resource := resources[o.Kind]
 	scope := ""
 	if o.Namespace != "" {
 		scope = "namespaces/" + o.Namespace
 	}
-	statusPath := path.Join(resource.path(resource.versions[0]), scope, string(o.Kind), o.Name, "status")
-	err := s.client.Do(ctx, restclient.Request{Path: statusPath, Patch: types.MergePatchType, Body: body}, nil)
-	return s.noteWrite(o.Kind.String()+"/status", "patch", err)
+	return path.Join(resource.path(resource.versions[0]), scope, string(o.Kind), o.Name)
 }

@@ -61,7 +61,7 @@ webhook:
 
 crds:
   install: true
-  keep: true    # helm uninstall keeps the Policy kind and your policies
+  keep: true    # helm uninstall keeps the Policy kind, your policies, and the permission to withdraw their status
 
 # Groups that may read whether the published service graphs are current (docs/reference/teams.md). Name your own if the cluster
 # forbids bindings to system:authenticated.

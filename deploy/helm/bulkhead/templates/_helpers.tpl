@@ -8,6 +8,13 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 {{- end }}
 {{- end }}
 
+{{/* Keeps an object if the policies outlast the release. The tools delete the others before the pods have ended. */}}
+{{- define "bulkhead.keep" -}}
+{{- if or .Values.crds.keep (not .Values.crds.install) }}
+  annotations: {helm.sh/resource-policy: keep}
+{{- end }}
+{{- end }}
+
 {{- define "bulkhead.image" -}}
 {{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}
 {{- end }}
@@ -47,6 +54,48 @@ imagePullSecrets:
 {{- range . }}
 - name: {{ . }}
 {{- end }}
+{{- end }}
+{{- end }}
+
+{{/* The container that cleans up a node. The argument is a list of the root context and the flags. */}}
+{{- define "bulkhead.cleanup" -}}
+{{- $flags := last . }}
+{{- with first . }}
+{{- $host := include "bulkhead.host" . | fromYaml -}}
+- name: cleanup
+  image: {{ include "bulkhead.image" . }}
+  imagePullPolicy: {{ .Values.image.pullPolicy }}
+  command: [bulkheadd, cleanup, --config, /etc/bulkhead/bulkheadd.yaml{{ range $flags }}, {{ . }}{{ end }}]
+  env:
+  - {name: BULKHEAD_NODE, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}
+  securityContext:
+    runAsUser: 0
+    capabilities:
+      drop: [ALL]
+      add:
+      - NET_ADMIN    # removing nftables rules
+      - SYS_ADMIN    # entering the pods' network namespaces
+      - DAC_OVERRIDE # CNI directories of another user, as Kubespray creates them
+      - CHOWN        # preserving the owner of their files
+    allowPrivilegeEscalation: false
+    readOnlyRootFilesystem: true
+    seccompProfile: {type: RuntimeDefault}
+    seLinuxOptions: {type: spc_t}
+  resources: {{- include "bulkhead.resources" .Values.cleanup | nindent 4 }}
+  volumeMounts:
+  - {name: config, mountPath: /etc/bulkhead, readOnly: true}
+  - {name: run, mountPath: /run/bulkhead}
+  - {name: holder, mountPath: /run/bulkhead-holder}
+  - {name: state, mountPath: /var/lib/bulkhead}
+  - {name: log, mountPath: /var/log/bulkhead}
+  - {name: netns, mountPath: /run/netns, mountPropagation: HostToContainer}
+  - {name: containerd, mountPath: /run/containerd, mountPropagation: HostToContainer}
+  {{- if $host.crio }}
+  - {name: crio, mountPath: /run/crio, mountPropagation: HostToContainer}
+  {{- end }}
+  - {name: cni-cache, mountPath: /var/lib/cni, readOnly: true}
+  - {name: cni-conf, mountPath: {{ $host.cniConf }}}
+  - {name: cni-bin, mountPath: {{ $host.cniBin }}}
 {{- end }}
 {{- end }}
 

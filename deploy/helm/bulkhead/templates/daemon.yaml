@@ -124,6 +124,8 @@ spec:
         - {name: state, mountPath: /host/var/lib/bulkhead}
         - {name: cni-cache, mountPath: /host/var/lib/cni, readOnly: true}
         - {name: netns, mountPath: /host/run/netns, readOnly: true, mountPropagation: HostToContainer}
+      # Cleans up the node if the holder's DaemonSet is deleted before this one.
+      {{- include "bulkhead.cleanup" (list . (list "--standby")) | nindent 6 }}
       volumes:
       {{- include "bulkhead.volumes" . | nindent 6 }}
       {{- with .Values.extraVolumes }}{{ toYaml . | nindent 6 }}{{ end }}

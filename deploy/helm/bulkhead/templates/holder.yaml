@@ -42,39 +42,8 @@ spec:
         volumeMounts:
         - {name: holder, mountPath: /run/bulkhead-holder}
       # Takes everything off the node when this pod ends and the DaemonSet bulkhead is deleted or excludes the node.
-      - name: cleanup
-        image: {{ include "bulkhead.image" . }}
-        imagePullPolicy: {{ .Values.image.pullPolicy }}
-        command: [bulkheadd, cleanup, --config, /etc/bulkhead/bulkheadd.yaml{{ if include "bulkhead.nodesGenerateKey" . }}, --gossip-secret, bulkhead-gossip{{ end }}]
-        env:
-        - {name: BULKHEAD_NODE, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}
-        securityContext:
-          runAsUser: 0
-          capabilities:
-            drop: [ALL]
-            add:
-            - NET_ADMIN    # removing nftables rules
-            - SYS_ADMIN    # entering the pods' network namespaces
-            - DAC_OVERRIDE # CNI directories of another user, as Kubespray creates them
-            - CHOWN        # preserving the owner of their files
-          allowPrivilegeEscalation: false
-          readOnlyRootFilesystem: true
-          seccompProfile: {type: RuntimeDefault}
-          seLinuxOptions: {type: spc_t}
-        resources: {{- include "bulkhead.resources" .Values.cleanup | nindent 10 }}
-        volumeMounts:
-        - {name: config, mountPath: /etc/bulkhead, readOnly: true}
-        - {name: run, mountPath: /run/bulkhead}
-        - {name: holder, mountPath: /run/bulkhead-holder}
-        - {name: state, mountPath: /var/lib/bulkhead}
-        - {name: log, mountPath: /var/log/bulkhead}
-        - {name: netns, mountPath: /run/netns, mountPropagation: HostToContainer}
-        - {name: containerd, mountPath: /run/containerd, mountPropagation: HostToContainer}
-        {{- if $host.crio }}
-        - {name: crio, mountPath: /run/crio, mountPropagation: HostToContainer}
-        {{- end }}
-        - {name: cni-cache, mountPath: /var/lib/cni, readOnly: true}
-        - {name: cni-conf, mountPath: {{ $host.cniConf }}}
-        - {name: cni-bin, mountPath: {{ $host.cniBin }}}
+      {{- $flags := list }}
+      {{- if include "bulkhead.nodesGenerateKey" . }}{{ $flags = list "--gossip-secret" "bulkhead-gossip" }}{{ end }}
+      {{- include "bulkhead.cleanup" (list . $flags) | nindent 6 }}
       volumes:
       {{- include "bulkhead.volumes" . | nindent 6 }}

@@ -4,6 +4,7 @@ metadata:
   name: bulkhead
   namespace: {{ .Release.Namespace }}
   labels: {{- include "bulkhead.labels" . | nindent 4 }}
+  {{- include "bulkhead.keep" . }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
@@ -95,7 +96,7 @@ rules:
 # One elected daemon writes cluster-wide results. RBAC cannot limit create to a name.
 - {apiGroups: [coordination.k8s.io], resources: [leases], verbs: [create]}
 - {apiGroups: [coordination.k8s.io], resources: [leases], resourceNames: [bulkhead], verbs: [get, update]}
-- {apiGroups: [coordination.k8s.io], resources: [leases], resourceNames: [bulkhead-graphs], verbs: [patch]}
+- {apiGroups: [coordination.k8s.io], resources: [leases], resourceNames: [bulkhead-graphs, bulkhead-status], verbs: [patch]}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
@@ -113,6 +114,7 @@ metadata:
   name: bulkhead-holder
   namespace: {{ .Release.Namespace }}
   labels: {{- include "bulkhead.labels" . | nindent 4 }}
+  {{- include "bulkhead.keep" . }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
@@ -121,11 +123,7 @@ metadata:
   namespace: {{ .Release.Namespace }}
   labels: {{- include "bulkhead.labels" . | nindent 4 }}
 rules:
-# A node is cleaned up when the DaemonSet is deleted, alone or with its namespace, and not when a pod is replaced.
-- apiGroups: [apps]
-  resources: [daemonsets]
-  resourceNames: [bulkhead]
-  verbs: [get, list, watch]
+# A node is also cleaned up when the namespace is deleted.
 - apiGroups: [""]
   resources: [namespaces]
   verbs: [get]
@@ -162,4 +160,29 @@ metadata:
   labels: {{- include "bulkhead.labels" . | nindent 4 }}
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: bulkhead-holder}
 subjects:
+- {kind: ServiceAccount, name: bulkhead-holder, namespace: {{ .Release.Namespace }}}
+---
+# What the cleanup containers need while the other objects are being deleted.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: bulkhead-cleanup
+  labels: {{- include "bulkhead.labels" . | nindent 4 }}
+  {{- include "bulkhead.keep" . }}
+rules:
+# A node is cleaned up when the DaemonSet is deleted, and not when a pod is replaced.
+- {apiGroups: [apps], resources: [daemonsets], resourceNames: [bulkhead, bulkhead-holder], verbs: [get, list, watch]}
+# No policy stays Enforced.
+- {apiGroups: [bulkhead.dev], resources: [policies, globalpolicies, addressgroups], verbs: [get, list]}
+- {apiGroups: [bulkhead.dev], resources: [policies/status, globalpolicies/status, addressgroups/status], verbs: [patch]}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata:
+  name: bulkhead-cleanup
+  labels: {{- include "bulkhead.labels" . | nindent 4 }}
+  {{- include "bulkhead.keep" . }}
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: bulkhead-cleanup}
+subjects:
+- {kind: ServiceAccount, name: bulkhead, namespace: {{ .Release.Namespace }}}
 - {kind: ServiceAccount, name: bulkhead-holder, namespace: {{ .Release.Namespace }}}

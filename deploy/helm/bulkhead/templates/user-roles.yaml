@@ -20,7 +20,7 @@ rules:
 # Never servicegraphs: the daemons restore learned connections from them.
 - {apiGroups: [bulkhead.dev], resources: [policies], verbs: [create, update, patch, delete, deletecollection]}
 ---
-# This Lease shows whether the service graphs are current. It contains no names.
+# These Leases show whether the service graphs and the statuses of policies are current. They contain no names.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
@@ -28,7 +28,7 @@ metadata:
   namespace: {{ .Release.Namespace }}
   labels: {{- include "bulkhead.labels" . | nindent 4 }}
 rules:
-- {apiGroups: [coordination.k8s.io], resources: [leases], resourceNames: [bulkhead-graphs], verbs: [get]}
+- {apiGroups: [coordination.k8s.io], resources: [leases], resourceNames: [bulkhead-graphs, bulkhead-status], verbs: [get]}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding

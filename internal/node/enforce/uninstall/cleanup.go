@@ -30,6 +30,9 @@ const daemonEnd = 45 * time.Second
 // cleanupStart limits how long the first daemon on a node waits for the cleanup process.
 const cleanupStart = 30 * time.Second
 
+// holderSuffix turns the name of the daemons' DaemonSet into that of the holders'.
+const holderSuffix = "-holder"
+
 // cleanupMark returns the path of the file that exists while a cleanup process watches the DaemonSet.
 func cleanupMark(c config.Config) string { return filepath.Join(filepath.Dir(c.Socket), "cleanup") }
 
@@ -59,29 +62,49 @@ func exists(path string) bool {
 	return err == nil
 }
 
+// CleanupOptions are the flags of [Cleanup].
+type CleanupOptions struct {
+	GossipSecret string // if set, a gossip key is kept in this Secret
+	Standby      bool   // the process runs in the daemon's pod, in case the holder's is deleted first
+}
+
 // Cleanup waits until ctx ends and cleans up the node if the DaemonSet was deleted or no longer selects it. It runs
-// in a pod that upgrades do not replace, because a daemon that is starting or failing could not do it.
-// If gossipSecret is set, it also keeps a gossip key in that Secret.
-func Cleanup(c config.Config, ctx context.Context, gossipSecret string, out io.Writer) error {
-	removal, err := newRemoval(c, out)
+// in the holder's pod, which a failed upgrade does not take away, and as a standby in the daemon's; see [duty].
+func Cleanup(c config.Config, ctx context.Context, o CleanupOptions, out io.Writer) error {
+	removal, err := newRemoval(c, "", out)
 	if err != nil {
 		return err
 	}
+	holder, err := newRemoval(c, holderSuffix, out)
+	if err != nil {
+		return err
+	}
+	duty, err := openDuty(filepath.Dir(c.Socket))
+	if err != nil {
+		return err
+	}
+	defer duty.close()
+
 	// The watches outlive ctx, because the deletion of the DaemonSet is checked after ctx has ended.
 	watchCtx, stopWatches := context.WithCancel(context.WithoutCancel(ctx))
 	var watches sync.WaitGroup
 	defer watches.Wait()
 	defer stopWatches()
 	watches.Go(func() { removal.Run(watchCtx) })
-	if gossipSecret != "" {
-		watches.Go(func() { removal.FillSecret(watchCtx, gossipSecret, "cluster.keys", newGossipKey()) })
+	if o.GossipSecret != "" {
+		watches.Go(func() { removal.FillSecret(watchCtx, o.GossipSecret, "cluster.keys", newGossipKey()) })
 	}
 
-	token := time.Now().String()  // identifies this process in the marker
-	_ = os.Remove(cleanupMark(c)) // the DaemonSet is not being watched yet
+	token := time.Now().String() // identifies this process in the marker
+	if !o.Standby {
+		_ = os.Remove(cleanupMark(c)) // the DaemonSet is not being watched yet
+	}
 	select {
 	case <-removal.Followed():
-		if err := os.WriteFile(cleanupMark(c), []byte(token), 0o600); err != nil {
+		if err = duty.take(); err == nil && !o.Standby {
+			err = os.WriteFile(cleanupMark(c), []byte(token), 0o600)
+		}
+		if err != nil {
 			return err
 		}
 		idle.Shrink()
@@ -89,7 +112,14 @@ func Cleanup(c config.Config, ctx context.Context, gossipSecret string, out io.W
 	case <-ctx.Done():
 	}
 
-	removed, err := removal.Removed(watchCtx)
+	var removed bool
+	if o.Standby {
+		text, _ := os.ReadFile(cleanupMark(c)) // that of a holder which has ended, if any
+		token = string(text)
+		removed, err = duty.endStandby(watchCtx, removal)
+	} else {
+		removed, err = duty.endHolder(watchCtx, removal, holder)
+	}
 	if err != nil {
 		return fmt.Errorf("%w whether the DaemonSet %s was deleted: rules stay on this node; "+
 			"if it was, run there: bulkhead-cni uninstall", err, c.Kubernetes.DaemonSet)
@@ -97,11 +127,17 @@ func Cleanup(c config.Config, ctx context.Context, gossipSecret string, out io.W
 	if !removed {
 		return nil
 	}
-	return leaveAfterDaemon(c, token, out)
+
+	// The node comes first, because the kubelet may not wait for many policies.
+	err = leaveAfterDaemon(c, token, out)
+	if takenOver(c, token) {
+		return err
+	}
+	return errors.Join(err, removal.WithdrawStatuses(watchCtx))
 }
 
-// newRemoval returns the watcher of the configured DaemonSet.
-func newRemoval(c config.Config, out io.Writer) (*live.Removal, error) {
+// newRemoval returns the watcher of the configured DaemonSet, or of the one whose name has a further suffix.
+func newRemoval(c config.Config, suffix string, out io.Writer) (*live.Removal, error) {
 	if c.Kubernetes == nil || c.Kubernetes.DaemonSet == "" {
 		return nil, errors.New("kubernetes.daemonSet is not configured: cannot determine when to clean up this node")
 	}
@@ -111,7 +147,7 @@ func newRemoval(c config.Config, out io.Writer) (*live.Removal, error) {
 		InCluster:  c.Kubernetes.InCluster,
 		Agent:      "bulkheadd/" + version.Release(),
 	}
-	removal, err := live.NewRemoval(settings, namespace, name, slog.New(slog.NewTextHandler(out, nil)))
+	removal, err := live.NewRemoval(settings, namespace, name+suffix, slog.New(slog.NewTextHandler(out, nil)))
 	if err != nil {
 		return nil, err
 	}

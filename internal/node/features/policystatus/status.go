@@ -35,6 +35,7 @@ type facts struct {
 	doubts  map[policy.Key][]*identity.Workload // selected workloads that are unconfirmed or have no rules
 	selects map[store.PolicyRef]map[identity.Service]bool
 	now     time.Time
+	lease   string // NAMESPACE/NAME of the Lease that confirms the statuses
 }
 
 func newFacts(counts *shadow.Counts, table *state.Table, now time.Time) *facts {
@@ -166,7 +167,7 @@ func (f *facts) enforcement(ref store.PolicyRef, loaded bool) (status metav1.Con
 	case len(f.selects[ref]) == 0:
 		return status, "NoWorkloads", "it selects no workload"
 	}
-	return status, "ModeEnforce", "all services that it selects are in mode enforce"
+	return status, "ModeEnforce", "all services that it selects are in mode enforce, as of the last renewal of the Lease " + f.lease
 }
 
 // doubt returns the condition of a policy that should be enforced for workloads that are not confirmed.

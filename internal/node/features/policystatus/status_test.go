@@ -3,8 +3,10 @@ package policystatus_test
 import (
 	"encoding/json"
 	"fmt"
+	"net/http"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -87,6 +89,28 @@ func TestStatus(t *testing.T) {
 			})
 		})
 	}
+}
+
+// TestLeaseConfirmsStatuses verifies that the Lease appears only once all statuses are written.
+func TestLeaseConfirmsStatuses(t *testing.T) {
+	t.Parallel()
+	var server livetest.Server
+	var refusals, renewals atomic.Int32
+	server.Intercept(func(w http.ResponseWriter, r *http.Request) bool {
+		if strings.HasSuffix(r.URL.Path, "/leases/bulkhead-status") {
+			if renewals.Add(1); lastStatus(&server) == "" {
+				t.Error("the Lease confirms a status that was not written")
+			}
+		}
+		refuses := strings.HasSuffix(r.URL.Path, "/db/status") && refusals.Add(1) == 1
+		if refuses {
+			livetest.Fail(w, http.StatusInternalServerError, "refused by the test")
+		}
+		return refuses
+	})
+	server.Apply(t, dbPolicy("db", "policyTypes: [Ingress]"))
+	nodetest.Follow(t, t.TempDir(), livetest.Kubeconfig(t, server.Start(t, nil)))
+	wait.Until(t, "a renewal of the Lease", func() (any, bool) { return renewals.Load(), renewals.Load() > 0 })
 }
 
 func TestOnlyChangesAreWritten(t *testing.T) {

@@ -1,5 +1,7 @@
 // Package policystatus writes the status of the native policy kinds in the Kubernetes API: conditions, the number of
 // nodes on which a policy is active, and the counts of shadows. Only the elected daemon writes.
+//
+// An unchanged status is not written again, so one Lease shows when all of them were last confirmed.
 package policystatus
 
 import (
@@ -113,15 +115,24 @@ func (w *Writer) round(ctx context.Context, objects []kubesync.NativeObject) (ba
 		return false
 	}
 	table, _ := w.protection.All(ctx)
-	updates := w.updates(objects, newFacts(counts, table, w.now()))
+	f := newFacts(counts, table, w.now())
+	f.lease = w.leaseName()
+	updates := w.updates(objects, f)
+	current := len(updates) <= maxWrites
 	for _, u := range updates[:min(len(updates), maxWrites)] {
 		w.written[u.object.Reference] = w.now()
 		err := w.kubernetes.WriteStatus(ctx, u.object, u.status)
 		if err != nil && !apierrors.IsConflict(err) && !apierrors.IsNotFound(err) {
+			current = false
 			w.log.Debug("policy status not written", "policy", live.Key(u.object.Namespace, u.object.Name), "err", err)
 		}
 		if !routine.Sleep(ctx, writeEvery) || !w.kubernetes.Leading() {
 			return false
+		}
+	}
+	if current {
+		if err := w.confirm(ctx, f.now); err != nil {
+			w.log.Debug("policy statuses not confirmed", "lease", f.lease, "err", err)
 		}
 	}
 	return len(updates) > maxWrites
