@@ -47,6 +47,9 @@ type Env struct {
 	only          string // the namespace that responses are filtered by; empty means no filter
 	directories   directories
 
+	// WritesForKubernetes is set by a command that finds manifests in its input. The folder of --out is then for a cluster.
+	WritesForKubernetes bool
+
 	Watch         bool // --watch was given
 	untilStopped  bool // see RunUntilStopped
 	WatchInterval time.Duration

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"os"
@@ -33,6 +34,9 @@ func (env *Env) OutFlag(cmd *cobra.Command, dir *string, usage string) {
 		return env.exclusively(cmd.Context(), *dir, func() error {
 			before := folder.NewSnapshot(*dir)
 			err := run(cmd, args)
+			if env.Kube != nil || env.WritesForKubernetes {
+				err = cmp.Or(before.OrderNewFiles(), err)
+			}
 			env.noteRemovals(cmd.Context(), before)
 			return err
 		})

@@ -22,6 +22,7 @@ type Input struct {
 	Cluster *suite.Cluster
 	Tests   []suite.File
 	Partial bool // the inventory may cover only part of the cluster, as the manifests of one application do
+	OfHosts bool // it is a list of workloads, none of which is a pod
 
 	Inventory  *kube.Inventory
 	CronJobs   []corev1.Pod   // a pod like those that each CronJob will create
@@ -96,6 +97,7 @@ func combine(files []*content) (*Input, error) {
 
 	out.Inventory = inv
 	out.Partial = len(inv.Namespaces) == 0 && !exported
+	out.OfHosts = exported && !slices.ContainsFunc(inv.Pods, func(p corev1.Pod) bool { return p.Spec.ServiceAccountName != "" })
 	out.CronJobs = inv.CronJobPods() // must precede View, which replaces the controllers by pods
 	view, err := inv.View()
 	if err != nil {

@@ -10,6 +10,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli/changecmd"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli/offline"
+	"github.com/bulkhead-firewall/bulkhead/internal/policytools/syncorder"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 	"github.com/bulkhead-firewall/bulkhead/policy/reach"
 	"github.com/bulkhead-firewall/bulkhead/policy/suite"
@@ -51,6 +52,9 @@ Without FROM and TO, the daemon previews the effect of the files on the recorded
 				return err
 			}
 			p.Warnings = append(p.Warnings, changecmd.Warnings(a.Env, req, p)...)
+			for _, g := range a.liveGaps(cmd.Context(), files, req.Prune) {
+				p.Warnings = append(p.Warnings, g.Policy+": "+g.Reason)
+			}
 			return a.Print(p, func() { a.PrintPreview(p) })
 		},
 	}
@@ -64,6 +68,8 @@ Without FROM and TO, the daemon previews the effect of the files on the recorded
 type reachDiff struct {
 	Changes []reachChange `json:"changes"`
 	Cut     bool          `json:"cut,omitempty"` // the list is truncated
+
+	Gaps []syncorder.Gap `json:"gaps,omitempty"` // between the writes of a deployment tool
 }
 
 type reachChange struct {
@@ -94,6 +100,9 @@ func (a *app) diffReach(from, to string, paths []string) error {
 	out, err := compareReach(before, after)
 	if err != nil {
 		return cli.BadInput(err)
+	}
+	if a.isKubernetes(after) {
+		out.Gaps = syncorder.Gaps(after.Cluster.View(), before.Set, after.Set)
 	}
 	a.Sanitize(&out)
 	if err := a.Print(out, func() { a.printReach(out) }); err != nil {

@@ -46,6 +46,7 @@ func (a *app) printReach(d reachDiff) {
 	if len(rows) > maxRows {
 		fmt.Fprintf(a.Out, "and %d more; use -o json to list all\n", len(rows)-maxRows)
 	}
+	a.printOrder(d.Gaps)
 	fmt.Fprintf(a.Out, "%d newly denied, %d newly allowed\n", len(d.Changes)-allowed, allowed)
 }
 

@@ -10,6 +10,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli/changecmd"
+	"github.com/bulkhead-firewall/bulkhead/internal/policytools/syncorder"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/terminal"
 	"github.com/bulkhead-firewall/bulkhead/policy/simulate"
@@ -31,6 +32,8 @@ type simulation struct {
 	Warnings   []string    `json:"warnings,omitempty"`
 	Risks      []string    `json:"risks,omitempty"`
 	Incomplete []string    `json:"incomplete,omitempty"`
+
+	Gaps []syncorder.Gap `json:"gaps,omitempty"` // between the writes of a deployment tool
 
 	Release *checkedRelease `json:"release,omitempty"`
 
@@ -78,7 +81,8 @@ and -f provides the policies and the inventory (see "bulkhead policy verdicts").
 be allowed today, unless you pass the current policies with --in-force.
 
 Exits with 1 if a call would break, a workload would lose its policy, a new one could neither call nor be called,
-or the preview is incomplete. With --strict, every unknown does so too.`,
+or the preview is incomplete. With --strict, so does every unknown, and a gap between the writes of Argo CD,
+Flux or Helm.`,
 		Example: `  bulkhead policy simulate -f policies/
   helm template shop ./chart | bulkhead policy simulate -n shop -f - --out policies
   docker compose config | bulkhead policy simulate -f - --in-force policies
@@ -122,7 +126,8 @@ func (a *app) simulate(cmd *cobra.Command, o *simulateOptions) (err error) {
 
 	releaseFails := out.Release != nil && (out.Release.Fails() || out.Release.Stale)
 	hasUnknowns := len(out.Unknown) > 0 || out.Release != nil && len(out.Release.Unknowns) > 0
-	fails := len(out.Breaks)+len(out.Incomplete) > 0 || releaseFails || o.strict && hasUnknowns
+	hasGaps := slices.ContainsFunc(out.Gaps, func(g syncorder.Gap) bool { return !g.Assumed })
+	fails := len(out.Breaks)+len(out.Incomplete) > 0 || releaseFails || o.strict && (hasUnknowns || hasGaps)
 	a.Sanitize(&out)
 	if err := a.Print(out, func() { a.printSimulation(out) }); err != nil {
 		return err
@@ -155,6 +160,7 @@ func (a *app) simulateLive(ctx context.Context, files []api.File, only bool) (si
 	for _, rule := range p.Unused {
 		out.Unused = append(out.Unused, unusedRule{Rule: rule})
 	}
+	out.Gaps = a.liveGaps(ctx, files, only)
 	return out, nil
 }
 
@@ -201,6 +207,7 @@ func (a *app) printSimulation(s simulation) {
 	if s.Release != nil && s.Release.isLong() {
 		a.printReleaseSummary(s.Release)
 	}
+	a.printOrder(s.Gaps)
 	if !s.releaseOnly {
 		a.printEdges(s)
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/model/impact"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/policytools/flowfile"
+	"github.com/bulkhead-firewall/bulkhead/internal/policytools/syncorder"
 	"github.com/bulkhead-firewall/bulkhead/kube"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 	"github.com/bulkhead-firewall/bulkhead/policy/simulate"
@@ -44,12 +45,18 @@ func (a *app) simulateRecorded(ctx context.Context, paths, inForce []string, flo
 		return simulation{}, err
 	}
 	active := map[state.PolicyRef]state.Policy{}
+	var gaps []syncorder.Gap
 	if len(inForce) > 0 {
 		base, err := a.parseOffline(inForceFiles)
 		if err != nil {
 			return simulation{}, err
 		}
 		addPolicies(active, base.Set)
+		if a.isKubernetes(input) {
+			if gaps, err = syncorder.GapsOfFiles(input.Cluster.View(), base.Set, input.Set); err != nil {
+				return simulation{}, cli.BadInput(err)
+			}
+		}
 	}
 	before := &state.State{View: input.Cluster.View(), Modes: state.NewModes(state.Config{Default: policy.Enforce}, nil)}
 	now := time.Now()
@@ -67,7 +74,9 @@ func (a *app) simulateRecorded(ctx context.Context, paths, inForce []string, flo
 	if !evidence.PoliciesUnknown {
 		preview.Effect = impact.Permissions(&plan, before.View)
 	}
-	return newSimulation(preview, report), nil
+	out := newSimulation(preview, report)
+	out.Gaps = gaps
+	return out, nil
 }
 
 // evidenceOf returns the evidence in a recording and in the manifests of an inventory.

@@ -9,6 +9,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli/release"
 	"github.com/bulkhead-firewall/bulkhead/internal/directory"
+	"github.com/bulkhead-firewall/bulkhead/internal/policytools/syncorder"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 	"github.com/bulkhead-firewall/bulkhead/kube"
 	"github.com/bulkhead-firewall/bulkhead/policy/simulate"
@@ -21,7 +22,8 @@ type checkedRelease struct {
 	Next    string   `json:"next,omitempty"`
 	Stale   bool     `json:"stale,omitempty"` // applying the directory would remove active rules
 
-	wrote bool // the directory has the missing rules now
+	wrote bool            // the directory has the missing rules now
+	gaps  []syncorder.Gap // against the files of --in-force
 }
 
 // simulateFiles previews the policies in the files, and checks the release that they deploy.
@@ -31,6 +33,7 @@ func (a *app) simulateFiles(ctx context.Context, o *simulateOptions) (simulation
 		return simulation{}, err
 	}
 	a.ReportSkipped(manifests.Inventory)
+	a.WritesForKubernetes = manifests.InKubernetes()
 	offline := len(o.inForce) > 0
 	if !manifests.Deploys() {
 		if offline {
@@ -55,6 +58,7 @@ func (a *app) simulateFiles(ctx context.Context, o *simulateOptions) (simulation
 	}
 	out.Release, err = a.checkRelease(ctx, manifests, o)
 	if out.Release != nil {
+		out.Gaps = append(out.Gaps, out.Release.gaps...)
 		out.empty = out.Release.Workloads+len(manifests.PolicyFiles) == 0 && !manifests.HasEntrances()
 		// The daemon does not know the workloads of the release, so it warns of the selectors that are meant for them.
 		for _, f := range out.Release.Resolves(out.findings) {
@@ -143,6 +147,10 @@ func (a *app) checkRelease(ctx context.Context, manifests *release.Manifests, o 
 	if len(o.inForce) == 0 {
 		if out.Stale, err = a.CheckFolder(ctx, o.out, !slices.Contains(o.paths, "-")); err != nil {
 			return nil, err
+		}
+	} else if manifests.InKubernetes() {
+		if out.gaps, err = manifests.Gaps(world, false); err != nil {
+			return nil, cli.BadInput(err)
 		}
 	}
 	if (report.Fixable() || report.HasEdits()) && o.out != "" {

@@ -24,7 +24,7 @@ const namesPerLine = 6
 
 // isLong reports whether a report is too long to be read without a summary.
 func (r *checkedRelease) isLong() bool {
-	findings := len(r.Lost) + len(r.Open) + len(r.Closed) + len(r.Hooks) + len(r.CutOff)
+	findings := len(r.Lost) + len(r.Open) + len(r.Closed) + len(r.Hooks) + len(r.Order) + len(r.CutOff)
 	return len(r.Denied)+len(r.Hints)+len(r.Unknowns)+findings > cli.LongReport
 }
 
@@ -190,7 +190,7 @@ func (a *app) printReleaseFindings(r *checkedRelease, folds bool) {
 		findings []release.Finding
 	}{
 		{terminal.Loss, "loses  ", r.Lost}, {terminal.Warning, "open  ", r.Open}, {"", "closed  ", r.Closed},
-		{terminal.Loss, "hook  ", r.Hooks}, {terminal.Loss, "cut off  ", r.CutOff},
+		{terminal.Loss, "hook  ", r.Hooks}, {terminal.Loss, "cut off  ", r.CutOff}, {terminal.Warning, "order  ", r.Order},
 	} {
 		for _, f := range kind.findings {
 			all = append(all, finding{line{kind.tone, kind.label, f.Reason}, a.Show(f.Service), ""})

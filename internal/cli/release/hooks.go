@@ -7,6 +7,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/declared"
+	"github.com/bulkhead-firewall/bulkhead/internal/policytools/syncorder"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -65,7 +66,7 @@ func (c *checker) checkStages(objects map[identity.Service][]placed, all []depen
 	for _, list := range objects {
 		hasOrder = hasOrder || slices.ContainsFunc(list, isOrdered)
 	}
-	if !hasOrder {
+	if !hasOrder && (len(policies) == 0 || len(objects) == 0) {
 		return nil
 	}
 
@@ -77,7 +78,9 @@ func (c *checker) checkStages(objects map[identity.Service][]placed, all []depen
 		}
 		t.schedules = append(t.schedules, schedules)
 	}
-	forArgo := slices.ContainsFunc(policies, func(o placed) bool { return o.hasAny(argoHook, argoWave) })
+	forArgo := slices.ContainsFunc(policies, func(o placed) bool {
+		return o.hasAny(argoHook) || o.hasAny(argoWave) && !syncorder.IsGenerated(o.annotations)
+	})
 	withoutHooks := t.stateOf(t.presences(0, func(s schedule) presence {
 		if s.isHook && len(s.events) > 0 {
 			return deleted
@@ -86,15 +89,18 @@ func (c *checker) checkStages(objects map[identity.Service][]placed, all []depen
 	}))
 
 	for _, d := range all {
-		if !d.hint && t.err == nil {
-			t.checkCall(d, objects, forArgo, withoutHooks)
+		if d.hint || t.err != nil {
+			continue
+		}
+		if isReported := hasOrder && t.checkCall(d, objects, forArgo, withoutHooks); !isReported && d.ends.Client != nil {
+			t.checkKinds(d, objects[d.ends.Client.Service])
 		}
 	}
 	return t.err
 }
 
-// checkCall reports one call. forArgo is true if the release orders its policies with the annotations of Argo CD.
-func (t *timeline) checkCall(d dependency, objects map[identity.Service][]placed, forArgo bool, withoutHooks *state) {
+// checkCall reports one call, and returns whether it had a reason to. forArgo is true if the release orders its policies with the annotations of Argo CD.
+func (t *timeline) checkCall(d dependency, objects map[identity.Service][]placed, forArgo bool, withoutHooks *state) bool {
 	subject, other := d.ends.Client, d.row().Server
 	var clients []placed
 	if subject != nil {
@@ -103,7 +109,7 @@ func (t *timeline) checkCall(d dependency, objects map[identity.Service][]placed
 		subject, other = d.ends.Server, d.row().Client
 	}
 	if subject == nil {
-		return
+		return false
 	}
 	call := t.words.Name(d.row().Client) + " → " + t.words.Name(d.row().Server)
 
@@ -122,7 +128,10 @@ func (t *timeline) checkCall(d dependency, objects map[identity.Service][]placed
 	case lasts && t.after.satisfies(d) && !withoutHooks.satisfies(d):
 		t.unknowns.add(declared.UnknownHook, call,
 			"its rules are in a hook, which an upgrade deletes and creates again; put them in a policy that is no hook")
+	default:
+		return false
 	}
+	return true
 }
 
 // cause explains a denial, with %s in place of the call's other end.

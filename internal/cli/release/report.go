@@ -22,6 +22,7 @@ type Report struct {
 	CutOff    []Finding          `json:"cutOff"`   // new workloads that can neither call nor be called
 
 	Hooks []Finding `json:"hooks,omitempty"` // workloads whose rules are absent at some stage of the release
+	Order []Finding `json:"order,omitempty"` // workloads that Flux or Helm would apply just before their rules
 
 	Unasked []string `json:"unasked,omitempty"` // the given answers that match no question
 

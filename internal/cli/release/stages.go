@@ -128,9 +128,15 @@ type operation struct {
 	deploys  bool // it starts the workloads that are no hooks
 }
 
+// The indexes of some operations.
+const (
+	argoCD = iota
+	helmInstall
+)
+
 var operations = []operation{
-	{schedule: argoSync, deploys: true},
-	helmDeploys("pre-install", "post-install"),
+	argoCD:      {schedule: argoSync, deploys: true},
+	helmInstall: helmDeploys("pre-install", "post-install"),
 	helmDeploys("pre-upgrade", "post-upgrade"),
 	helmLater("pre-rollback", "post-rollback", event{}),
 	helmLater("test", "test-success", event{at: stage{phase: earlier}}),

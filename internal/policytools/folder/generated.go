@@ -62,8 +62,8 @@ func WriteGenerated(out io.Writer, path, name string, key *policy.Key, fresh []b
 	base = unixLines(base)
 	mine = unixLines(mine)
 	if key != nil {
-		base = withModeOf(mine, base, *key)
-		fresh = withModeOf(mine, fresh, *key)
+		base = withOrderOf(mine, withModeOf(mine, base, *key), *key)
+		fresh = withOrderOf(mine, withModeOf(mine, fresh, *key), *key)
 	}
 	result := reconcile(base, mine, fresh, key)
 	if result.text != nil && !bytes.Equal(result.text, mine) {

@@ -67,15 +67,18 @@ func readRemovals(dir string, active map[policy.Key]api.Policy) (pending map[pol
 
 // Snapshot is the text of a folder's files before a command.
 type Snapshot struct {
-	dir   string
-	files map[string]string // by path
+	dir      string
+	files    map[string]string // by path
+	complete bool              // no file is missing because of an error
 }
 
 // NewSnapshot reads a folder. It leaves errors to the command.
 func NewSnapshot(dir string) Snapshot {
-	s := Snapshot{dir, map[string]string{}}
-	paths, _, _ := manifest.Tree(dir)
-	files, _ := readAll(paths, &manifest.Budget{})
+	s := Snapshot{dir: dir, files: map[string]string{}}
+	paths, _, treeErr := manifest.Tree(dir)
+	files, err := readAll(paths, &manifest.Budget{})
+	_, statErr := os.Stat(dir)
+	s.complete = err == nil && (treeErr == nil || errors.Is(statErr, os.ErrNotExist))
 	for _, f := range files {
 		s.files[f.Name] = f.Data
 	}
