@@ -13,6 +13,7 @@
 //	parts.go     what an application consists of
 //	policies.go  the policies that a user wrote
 //	rewrite.go   how the user reorganizes them
+//	sync.go      the controllers that apply them from Git
 //	stream.go    the kinds of traffic that keep flowing
 //	events.go    what happens to the application
 //	nodes.go     what happens to the nodes of Kubernetes

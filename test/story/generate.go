@@ -152,6 +152,7 @@ func (g *generator) setUp(take func(steps ...string)) {
 // what those calls teach.
 func (g *generator) conclude(take func(steps ...string)) {
 	if g.folder {
+		take(g.syncs()...)
 		return
 	}
 	take("keep-calling", "audit")

@@ -27,7 +27,7 @@ var actions = map[string]*action{}
 func allActions() []*action { return slices.Concat(events, commands, nodeEvents, managedEvents) }
 
 func init() {
-	for _, a := range allActions() {
+	for _, a := range slices.Concat(allActions(), syncActions) {
 		if a.take != nil {
 			actions[a.name] = a
 		}
