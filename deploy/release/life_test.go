@@ -203,7 +203,9 @@ func awaitEnforced(t *testing.T, want string) {
 func removeBackwards(t *testing.T, chart, clean string) {
 	t.Helper()
 	for _, args := range []string{
-		"helm install bulkhead " + chart + " --wait",
+		"helm install bulkhead " + chart,
+		"kubectl rollout status daemonset/bulkhead --timeout=120s",
+		"kubectl rollout status daemonset/bulkhead-holder --timeout=120s",
 		"kubectl delete clusterrolebinding,rolebinding,serviceaccount -l app.kubernetes.io/name=bulkhead",
 		"kubectl delete daemonset bulkhead-holder --cascade=foreground",
 		"kubectl delete daemonset bulkhead",

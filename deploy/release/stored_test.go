@@ -20,18 +20,18 @@ func TestServerStoresEveryField(t *testing.T) {
 	options := maps.Clone(everything)
 	options["metrics"] = map[string]any{} // the cluster lacks the kind ServiceMonitor
 	options["distribution"], options["startupTaint"] = "gke", "bulkhead.dev/not-ready"
+	options["host"] = map[string]any{"crio": "/run/crio"}
 	base, err := os.ReadFile(baseFile)
 	if err != nil {
 		t.Fatal(err)
 	}
-	texts := map[string]string{"plain manifests": string(base)}
-	for name, values := range map[string]map[string]any{"defaults": nil, "options": options, "CRI-O": {"distribution": "openshift"}} {
-		if texts[name], err = render(loadChart(t), values, kubeVersion); err != nil {
-			t.Fatal(err)
-		}
+	chart, err := render(loadChart(t), options, kubeVersion)
+	if err != nil {
+		t.Fatal(err)
 	}
 
-	for name, text := range texts {
+	// The plain manifests are the chart with its defaults.
+	for name, text := range map[string]string{"plain manifests": string(base), "chart": chart} {
 		text = strings.ReplaceAll(text, "namespace: "+Namespace, "namespace: default") // a dry run creates no namespace
 		out := kubectl(text, "apply", "--server-side", "--force-conflicts", "--dry-run=server", "-o", "json", "-f", "-")
 		var stored struct{ Items []any }
@@ -43,7 +43,7 @@ func TestServerStoresEveryField(t *testing.T) {
 		var wanted []any
 		for document := range strings.SplitSeq(text, "\n---\n") {
 			var o map[string]any
-			if err := yaml.Unmarshal([]byte(document), &o); err != nil {
+			if err := yaml.Unmarshal([]byte(document+"\n"), &o); err != nil {
 				t.Fatal(err)
 			} else if o != nil {
 				wanted = append(wanted, o)
