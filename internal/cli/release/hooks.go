@@ -99,7 +99,8 @@ func (c *checker) checkStages(objects map[identity.Service][]placed, all []depen
 	return t.err
 }
 
-// checkCall reports one call, and returns whether it had a reason to. forArgo is true if the release orders its policies with the annotations of Argo CD.
+// checkCall reports one call, and returns whether it had a reason to. forArgo is true if the release orders its policies
+// with the annotations of Argo CD.
 func (t *timeline) checkCall(d dependency, objects map[identity.Service][]placed, forArgo bool, withoutHooks *state) bool {
 	subject, other := d.ends.Client, d.row().Server
 	var clients []placed
