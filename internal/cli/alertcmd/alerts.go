@@ -13,6 +13,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/alert"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/history"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 )
 
@@ -41,7 +42,7 @@ func (f *alertFilter) flags(a *app, cmd *cobra.Command) {
 	flags.StringVar(&f.kind, "kind", "", "only alerts of this kind: "+strings.Join(alertKinds, ", "))
 	flags.StringVar(&f.severity, "severity", "", "minimum severity: "+strings.Join(severities, ", "))
 	flags.StringVar(&f.service, "service", "", "only alerts involving this service")
-	flags.StringVar(&f.since, "since", "", "only alerts since a duration ago (2h), a date (2026-12-18) or a time (2026-12-18T14:00:00Z)")
+	flags.StringVar(&f.since, "since", "", "only alerts since a time, such as 90m, 7d, 03:00 or 2026-01-31T03:00")
 	flags.BoolVar(&f.all, "all", false, "include acknowledged and muted alerts")
 	flags.IntVar(&f.limit, "limit", 0, "maximum number of recent alerts (0 for all)")
 	cli.Complete(cmd, "kind", alertKinds...)
@@ -62,29 +63,15 @@ func (f *alertFilter) check(a *app, cmd *cobra.Command) (err error) {
 		f.service = a.Endpoint(f.service)
 		f.selected = cli.ServiceFilter{f.service}
 	}
-	if f.from, err = parseSince(f.since, time.Now()); err != nil {
-		return cli.Usage(cmd, "%v", err)
+	if f.since != "" {
+		if f.from, err = history.ParseTime(f.since, time.Now()); err != nil {
+			return cli.Usage(cmd, "--since %v", err)
+		}
 	}
 	if strings.ContainsRune(f.service, '/') { // a service or application, and not an address or a reserved name
 		f.selected, err = a.SelectServices(cmd.Context(), f.service)
 	}
 	return err
-}
-
-// parseSince parses a duration before now, a date, or a time.
-func parseSince(text string, now time.Time) (time.Time, error) {
-	if text == "" {
-		return time.Time{}, nil
-	}
-	if d, err := time.ParseDuration(text); err == nil && d >= 0 {
-		return now.Add(-d), nil
-	}
-	for _, layout := range []string{time.RFC3339, "2006-01-02T15:04", "2006-01-02"} {
-		if t, err := time.ParseInLocation(layout, text, time.Local); err == nil {
-			return t, nil
-		}
-	}
-	return time.Time{}, fmt.Errorf("--since %q: want a duration (2h), a date (2026-12-18) or a time (2026-12-18T14:00:00Z)", text)
 }
 
 // matches reports whether an alert passes the filter.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/history"
 )
 
 func (a *app) alertAck() *cobra.Command {
@@ -48,10 +49,7 @@ func (a *app) alertMute() *cobra.Command {
 
 // parseUntil parses a duration from now, a date, or a time.
 func parseUntil(text string, now time.Time) (time.Time, error) {
-	if d, err := time.ParseDuration(text); err == nil && d > 0 {
-		return now.Add(d), nil
-	}
-	t, err := parseSince(text, now)
+	t, err := history.ParseFuture(text, now)
 	if err != nil || !t.After(now) {
 		return t, fmt.Errorf("--until %q: want a duration (8h), or a future date (2026-12-18) or time", text)
 	}

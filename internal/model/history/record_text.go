@@ -3,78 +3,11 @@ package history
 import (
 	"cmp"
 	"fmt"
-	"regexp"
-	"strconv"
 	"strings"
-	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/count"
 )
-
-var daysAndRest = regexp.MustCompile(`^(\d{1,4})([dw])(.*)$`)
-
-// ParseTime parses a duration before now, a date with an optional time, or the latest past occurrence of a clock time.
-// A time without a zone is in that of now.
-func ParseTime(text string, now time.Time) (time.Time, error) {
-	if ago, ok := parseAge(text); ok {
-		return now.Add(-ago), nil
-	}
-	for _, layout := range []string{time.RFC3339, "2006-01-02T15:04Z07:00", "2006-01-02T15:04:05", "2006-01-02T15:04", time.DateOnly} {
-		if t, err := time.ParseInLocation(layout, strings.Replace(text, " ", "T", 1), now.Location()); err == nil {
-			return t, nil
-		}
-	}
-	if t, ok := clockTimeOn(text, now); ok {
-		if t.After(now) {
-			t, _ = clockTimeOn(text, now.AddDate(0, 0, -1))
-		}
-		return t, nil
-	}
-	return time.Time{}, fmt.Errorf("%q: want a duration such as 90m or 7d, a time such as 03:00, or a date such as 2026-01-31 or 2026-01-31T03:00", text)
-}
-
-// ParseEnd is like ParseTime for the end of a period: a clock time is its first occurrence from start on.
-func ParseEnd(text string, start, now time.Time) (time.Time, error) {
-	start = start.In(now.Location())
-	t, ok := clockTimeOn(text, start)
-	if !ok || start.IsZero() {
-		return ParseTime(text, now)
-	}
-	if t.Before(start) {
-		t, _ = clockTimeOn(text, start.AddDate(0, 0, 1))
-	}
-	return t, nil
-}
-
-func parseAge(text string) (time.Duration, bool) {
-	days := 0
-	if text == "now" {
-		return 0, true
-	}
-	if m := daysAndRest.FindStringSubmatch(text); m != nil {
-		days, _ = strconv.Atoi(m[1]) // the pattern allows only a few digits
-		if m[2] == "w" {
-			days *= 7
-		}
-		text = cmp.Or(m[3], "0")
-	}
-	rest, err := time.ParseDuration(text)
-	age := time.Duration(days)*24*time.Hour + rest
-	return age, err == nil && rest >= 0 && age >= 0
-}
-
-func clockTimeOn(text string, day time.Time) (time.Time, bool) {
-	for _, layout := range []string{"15:04", time.TimeOnly} {
-		if t, err := time.Parse(layout, text); err == nil {
-			return time.Date(day.Year(), day.Month(), day.Day(), t.Hour(), t.Minute(), t.Second(), 0, day.Location()), true
-		}
-	}
-	return time.Time{}, false
-}
-
-// FormatTime formats a time in the local zone, in a form that ParseTime accepts.
-func FormatTime(t time.Time) string { return t.Local().Format(time.DateTime) }
 
 var gapReasons = map[string]string{
 	api.GapUnrecorded: "no history was recorded",
