@@ -93,7 +93,7 @@ func (env *Env) filter(response any) {
 	case *[]api.Workload:
 		keep(v, func(w api.Workload) bool { return w.Namespace == env.only || in(w.Service) })
 	case *[]api.Flow:
-		keep(v, func(f api.Flow) bool { return in(f.Client, f.Server, f.Workload) })
+		keep(v, func(f api.Flow) bool { return in(f.Client, f.Server, f.Backend, f.Workload) })
 	case *[]api.Policy:
 		keep(v, func(p api.Policy) bool { return env.concernsNamespace(&p) })
 	case *[]api.ServiceMode:

@@ -1,7 +1,6 @@
 package trafficcmd
 
 import (
-	"context"
 	"fmt"
 	"strings"
 	"time"
@@ -11,7 +10,6 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
-	"github.com/bulkhead-firewall/bulkhead/internal/model/history"
 )
 
 var verdicts = []string{"allow", "alert", "deny"}
@@ -33,14 +31,14 @@ The table joins the reports of both ends; -o json, yaml and csv have both. The p
 	})
 	cli.AddOutputFormat(cmd, "csv")
 	f := cmd.Flags()
-	f.BoolVarP(&follow, "follow", "f", false, "stream new flows")
+	f.BoolVarP(&follow, "follow", "f", false, "stream new flows, after those of --since")
 	f.StringVar(&flags.since, "since", "", "start of the period, such as 90m, 7d, 03:00 or 2026-01-31T03:00")
 	f.StringVar(&flags.until, "until", "", "end of the period, in the same forms (default: now)")
 	f.StringVar(&flags.Service, "service", "", "only flows involving this service")
 	f.StringVar(&flags.address, "address", "", "only flows involving this address or CIDR block")
 	f.StringVar(&flags.port, "port", "", "only flows to this port, such as 5432 or UDP/53")
 	f.StringVar(&flags.policy, "policy", "", "only flows that this policy decided")
-	f.StringVar(&flags.Verdict, "verdict", "", "only flows with this verdict: allow, alert or deny")
+	f.StringVar(&flags.Verdict, "verdict", "", "only flows whose stricter end has this verdict: allow, alert or deny")
 	f.IntVar(&flags.Limit, "limit", 0, "maximum number of recent flows (0 for all)")
 	cli.Complete(cmd, "verdict", verdicts...)
 	a.CompleteServices(cmd, "service")
@@ -53,8 +51,8 @@ func (a *app) runFlows(cmd *cobra.Command, flags flowFlags, follow bool) error {
 	switch {
 	case err != nil:
 		return cli.Usage(cmd, "%v", err)
-	case follow && flags.hasPeriod():
-		return cli.Usage(cmd, "--follow cannot be combined with --since or --until")
+	case follow && flags.until != "":
+		return cli.Usage(cmd, "--follow has no end; omit --until")
 	case follow:
 		a.RunUntilStopped()
 	}
@@ -62,35 +60,12 @@ func (a *app) runFlows(cmd *cobra.Command, flags flowFlags, follow bool) error {
 	if flags.Service, err = a.SelectService(cmd.Context(), flags.Service); err != nil {
 		return err
 	}
-	if follow {
-		return a.followFlows(cmd.Context(), flags.FlowQuery, q)
-	}
 	q.Service = flags.Service
-	return a.listFlows(cmd.Context(), flags, q)
-}
-
-// followFlows streams the flows of q. It applies the further conditions itself, which older daemons would reject.
-func (a *app) followFlows(ctx context.Context, q api.FlowQuery, further api.RecordQuery) error {
-	further.Since, further.Verdict = time.Time{}, ""
-	filter, err := history.NewFilter(further, nil)
-	if err != nil {
-		return err
+	if follow {
+		return a.followFlows(cmd.Context(), flags, q)
 	}
-
-	show := func(f api.Flow) error { return a.PrintNext(f, func() string { return a.flowLine(f) }) }
-	switch a.Output {
-	case "table", "wide":
-		show = oncePerConnection(show)
-	case "csv":
-		out := flowPrinter{app: a}
-		show = func(f api.Flow) error { return out.print([]api.Flow{f}, false) }
-	}
-	return a.Client().FollowFlows(a.Scope(ctx, a.WarnMissing), q, func(f api.Flow) error {
-		if !a.InNamespace(f.Client, f.Server, f.Workload) || !filter.Call(&f) {
-			return nil
-		}
-		return show(f)
-	})
+	out := flowPrinter{app: a, dated: flags.hasPeriod()}
+	return a.listFlows(cmd.Context(), flags, q, out.print)
 }
 
 // edgeArgs formats an edge as the arguments of bulkhead explain.
@@ -106,11 +81,11 @@ func processText(p *api.Process) string {
 	return flow.Process(*p).String()
 }
 
-func (a *app) flowLine(f api.Flow) string {
+func (a *app) flowLine(f api.Flow, formatTime func(time.Time) string) string {
 	verdict := fmt.Sprintf("%-5s", f.Verdict+cli.OnDenyText(f.Verdict, f.OnDeny))
 	verdict = strings.Replace(verdict, f.Verdict, a.Colorize(f.Verdict), 1)
-	return fmt.Sprintf("%s  %-6s  %s  %s → %s %s  x%d  %s", cli.Clock(f.Time), eventText(f.Event), verdict,
-		a.Show(f.Client), a.Show(serverOf(f)), cli.PortOf(f.Protocol, f.Port), f.Count, f.Rule)
+	return fmt.Sprintf("%s  %-6s  %s  %s → %s %s  x%d  %s", formatTime(f.Time), eventText(f.Event), verdict,
+		a.Show(f.Client), a.Show(serverOf(f)), portText(f), f.Count, f.Rule)
 }
 
 // eventText returns the display name of an event. The API calls a new connection "birth".

@@ -22,7 +22,7 @@ type flowPrinter struct {
 	*app
 	dated       bool // the user chose a period
 	begun       bool
-	connections []api.Flow      // for the next table
+	connections *reports        // for the next table
 	names       map[string]bool // printed with -o name
 }
 
@@ -32,7 +32,9 @@ func (p *flowPrinter) print(flows []api.Flow, last bool) error {
 		return nil
 	}
 	first := !p.begun
-	p.begun = true
+	if first {
+		p.begun, p.connections = true, reportsOf(nil)
+	}
 	switch p.Output {
 	case "csv":
 		return writeFlowsCSV(p.Out, flows, first)
@@ -46,8 +48,10 @@ func (p *flowPrinter) print(flows []api.Flow, last bool) error {
 	}
 
 	// The newest rows wait for the report of their other end.
-	p.connections = bothEnds(p.connections, flows)
-	ready := p.connections
+	for _, f := range flows {
+		p.connections.join(f)
+	}
+	ready := p.connections.rows
 	if !last {
 		end := ready[len(ready)-1].Time
 		ready = ready[:slices.IndexFunc(ready, func(f api.Flow) bool { return end.Sub(f.Time) <= sameRow })]
@@ -55,14 +59,18 @@ func (p *flowPrinter) print(flows []api.Flow, last bool) error {
 			return nil
 		}
 	}
-	p.connections = slices.Clone(p.connections[len(ready):])
+	p.connections = reportsOf(p.connections.rows[len(ready):])
 	return cli.PrintList(p.Env, nil, ready, p.newName, func() { p.table(ready) })
 }
 
 // newName returns the name of a flow, or "" if it was returned before.
 func (p *flowPrinter) newName(f api.Flow) string {
 	name := edgeArgs(f.Client, f.Server, f.Protocol, f.Port)
-	if p.names[name] || f.Folded {
+	isLookup := f.Protocol == api.ProtocolLookup
+	if isLookup {
+		name = f.Client + " " + f.Name + " " + api.ProtocolLookup
+	}
+	if p.names[name] || f.Folded || isLookup && f.Name == "" {
 		return ""
 	}
 	if p.names == nil {
@@ -145,11 +153,11 @@ func (p *flowPrinter) cells(f api.Flow) []string {
 		workloads = strings.Trim(p.ShowWorkload(f.ClientWorkload, f.Client)+","+p.ShowWorkload(f.ServerWorkload, f.Server), ",")
 	}
 
-	event, port, rule := eventText(f.Event), cli.PortOf(f.Protocol, f.Port), f.Rule
+	event, port, rule := eventText(f.Event), portText(f), f.Rule
 	if f.Open && f.Count == 0 {
 		event = "open"
 	}
-	if f.Folded && f.Port == 0 {
+	if f.Folded && f.Port == 0 && f.Protocol != api.ProtocolLookup {
 		port = "(several)"
 	}
 	if p.dated && f.Mode == "learn" && rule != "" { // the call passed whatever that policy says
@@ -159,6 +167,13 @@ func (p *flowPrinter) cells(f api.Flow) []string {
 		rule = strings.TrimSpace(rule + " (change " + changeName(f.Change, f.ChangedAt) + ")")
 	}
 	return append(row, event, f.Verdict+cli.OnDenyText(f.Verdict, f.OnDeny), f.Client, serverOf(f), port, countText(f), workloads, rule)
+}
+
+func portText(f api.Flow) string {
+	if f.Protocol == api.ProtocolLookup {
+		return "-"
+	}
+	return cli.PortOf(f.Protocol, f.Port)
 }
 
 func countText(f api.Flow) string {

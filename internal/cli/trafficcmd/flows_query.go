@@ -90,9 +90,13 @@ func parsePortFilter(text string) (protocol string, port uint16, err error) {
 	return protocol, uint16(n), nil
 }
 
-// listFlows prints the recorded calls. Without a limit it prints them page by page, in constant memory.
-func (a *app) listFlows(ctx context.Context, flags flowFlags, q api.RecordQuery) error {
-	out := flowPrinter{app: a, dated: flags.hasPeriod()}
+// listFlows passes the recorded calls to show. Without a limit it does so page by page, in constant memory.
+func (a *app) listFlows(ctx context.Context, flags flowFlags, q api.RecordQuery, show func(rows []api.Flow, last bool) error) error {
+	filter, err := a.newCallFilter(q, flags.hasPeriod())
+	if err != nil {
+		return err
+	}
+	q = filter.candidateQuery()
 	notes := flowNotes{since: q.Since, until: cmp.Or(q.Until, time.Now())}
 	limit := q.Limit
 	if !flags.hasPeriod() { // the newest flow may be in an old row, which names its change
@@ -101,9 +105,9 @@ func (a *app) listFlows(ctx context.Context, flags flowFlags, q api.RecordQuery)
 
 	var rows []api.Flow
 	for {
-		page, err := a.readCalls(ctx, q, &notes)
+		page, err := a.readSelected(ctx, filter, q, &notes)
 		if q.Page.IsZero() && (api.HasCode(err, api.NotFound) || api.HasCode(err, api.Denied)) {
-			return a.listRecent(ctx, flags, err)
+			return a.listRecent(ctx, flags, filter, show, err)
 		}
 		if err != nil {
 			return err
@@ -112,7 +116,7 @@ func (a *app) listFlows(ctx context.Context, flags flowFlags, q api.RecordQuery)
 		rows = append(page.Calls, rows...) // earlier pages remain only if they are newer
 		done := page.Next.IsZero() || q.Newest && len(rows) >= q.Limit
 		if done && !flags.hasPeriod() {
-			recent, err := a.readRecent(ctx, flags, q, &notes)
+			recent, err := a.readRecent(ctx, flags, filter, &notes)
 			if err != nil {
 				return err
 			}
@@ -125,7 +129,7 @@ func (a *app) listFlows(ctx context.Context, flags flowFlags, q api.RecordQuery)
 
 		if done || !q.Newest {
 			notes.addRows(rows)
-			if err := out.print(rows, done); err != nil {
+			if err := show(rows, done); err != nil {
 				return err
 			}
 			rows = nil
@@ -138,27 +142,46 @@ func (a *app) listFlows(ctx context.Context, flags flowFlags, q api.RecordQuery)
 	}
 }
 
-// readCalls returns a page with the calls of the selected namespace, and notes what it lacks.
-func (a *app) readCalls(ctx context.Context, q api.RecordQuery, notes *flowNotes) (api.Records, error) {
-	if !q.Page.IsZero() {
-		q.Limit = 0 // the first page was not enough, so read whole ones
+// readSelected returns a page with the selected calls, and notes what it lacks.
+func (a *app) readSelected(ctx context.Context, filter *callFilter, q api.RecordQuery, notes *flowNotes) (api.Records, error) {
+	page, coverage, err := a.readCalls(ctx, q)
+	if err != nil {
+		return page, err
 	}
-	page, coverage, err := cli.Gather(ctx, a.Env, func(ctx context.Context) (api.Records, error) { return a.Client().Records(ctx, q) })
-	page.Calls = slices.DeleteFunc(page.Calls, func(f api.Flow) bool { return !a.InNamespace(f.Client, f.Server, f.Workload) })
+	page.Calls = slices.DeleteFunc(page.Calls, func(f api.Flow) bool { return !filter.concernsNamespace(&f) })
 	page.Gaps = slices.DeleteFunc(page.Gaps, func(g api.Gap) bool { return g.Service != "" && !a.InNamespace(g.Service) })
 	notes.addPage(page, coverage)
+	if filter.stricterVerdicts() == nil {
+		return page, nil
+	}
+
+	stricter, err := a.readStricter(ctx, filter, page.Calls, notes)
+	if err == nil {
+		page.Calls = filter.judge(page.Calls, stricter)
+	}
 	return page, err
 }
 
-// listRecent prints the recent flows of an older daemon, or of a team's namespace. refused is the error of the history.
-func (a *app) listRecent(ctx context.Context, flags flowFlags, refused error) error {
-	flows, err := cli.FromNodes(ctx, a.Env, func(ctx context.Context) ([]api.Flow, error) { return a.Client().Flows(ctx, flags.FlowQuery) })
+func (a *app) readCalls(ctx context.Context, q api.RecordQuery) (api.Records, api.Coverage, error) {
+	if !q.Page.IsZero() {
+		q.Limit = 0 // the first page was not enough, so read whole ones
+	}
+	return cli.Gather(ctx, a.Env, func(ctx context.Context) (api.Records, error) { return a.Client().Records(ctx, q) })
+}
+
+// listRecent shows the recent flows of an older daemon, or of a team's namespace. refused is the error of the history.
+func (a *app) listRecent(ctx context.Context, flags flowFlags, filter *callFilter, show func([]api.Flow, bool) error, refused error) error {
+	ask := filter.flowQuery(flags.FlowQuery)
+	flows, err := cli.FromNodes(ctx, a.Env, func(ctx context.Context) ([]api.Flow, error) { return a.Client().Flows(ctx, ask) })
 	switch {
 	case err != nil:
 		return err
 	case !flags.needsHistory():
-		out := flowPrinter{app: a}
-		return out.print(flows, true)
+		if ask != flags.FlowQuery {
+			flows = filter.judgeAll(flows)
+			flows = flows[len(flows)-min(len(flows), cmp.Or(flags.Limit, len(flows))):]
+		}
+		return show(flows, true)
 	case api.HasCode(refused, api.Denied):
 		return refused
 	}

@@ -8,29 +8,20 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
-	"github.com/bulkhead-firewall/bulkhead/internal/model/history"
 )
 
 // The history sums the equal calls of some minutes under the time of the first, which would hide a new denial in an older
 // row. A list without a period therefore takes the flows that the nodes still have in memory out of these sums.
 
-// readRecent returns the flows in the memory of the nodes that match q, oldest first.
-func (a *app) readRecent(ctx context.Context, flags flowFlags, q api.RecordQuery, notes *flowNotes) ([]api.Flow, error) {
-	q.Service = "" // only the daemon knows the services of an application
-	filter, err := history.NewFilter(q, nil)
-	if err != nil {
-		return nil, err
-	}
-
-	ask := flags.FlowQuery
-	if flags.needsHistory() || a.Namespace() != "" { // the daemon would apply the limit before these conditions
+// readRecent returns the selected flows in the memory of the nodes, oldest first.
+func (a *app) readRecent(ctx context.Context, flags flowFlags, filter *callFilter, notes *flowNotes) ([]api.Flow, error) {
+	ask := filter.flowQuery(flags.FlowQuery)
+	if a.Namespace() != "" { // the daemon would apply the limit before this condition
 		ask.Limit = 0
 	}
 	flows, coverage, err := cli.Gather(ctx, a.Env, func(ctx context.Context) ([]api.Flow, error) { return a.Client().Flows(ctx, ask) })
 	notes.addPage(api.Records{}, coverage)
-	return slices.DeleteFunc(flows, func(f api.Flow) bool {
-		return !a.InNamespace(f.Client, f.Server, f.Workload) || !filter.Call(&f)
-	}), err
+	return slices.DeleteFunc(filter.judgeAll(flows), func(f api.Flow) bool { return f.Time.Before(notes.since) }), err
 }
 
 // sum is a row of the history. Its Count excludes the flows that were taken out of it.
@@ -82,7 +73,7 @@ func separate(rows, recent []api.Flow) []api.Flow {
 		}
 	}
 	out = append(out, recent...)
-	slices.SortStableFunc(out, func(a, b api.Flow) int { return a.Time.Compare(b.Time) })
+	slices.SortStableFunc(out, compareTimes)
 	return out
 }
 

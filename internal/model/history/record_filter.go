@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/directory"
 )
 
 // MaxPage limits the rows of a page of records.
@@ -19,11 +21,14 @@ const MaxPage = 5000
 // maxPageText limits the bytes of policy texts in a page. Further ones are omitted.
 const maxPageText = 4 << 20
 
+var endOfTime = time.Date(9999, 1, 1, 0, 0, 0, 0, time.UTC)
+
 // Filter selects recorded rows. Its query has a limit and an end.
 type Filter struct {
 	api.RecordQuery
 	services []string
-	text     int // the bytes of policies so far
+	isMember func(service string) bool // in addition to services; may be nil
+	text     int                       // the bytes of policies so far
 	block    netip.Prefix
 	needles  [][][]byte // the JSON of a matching row contains one of each list
 }
@@ -32,7 +37,7 @@ type Filter struct {
 func NewFilter(q api.RecordQuery, members []string) (*Filter, error) {
 	f := &Filter{RecordQuery: q}
 	f.Limit = min(cmp.Or(q.Limit, MaxPage), MaxPage)
-	f.Since, f.Until = q.Since.Truncate(time.Millisecond), cmp.Or(q.Until, time.Date(9999, 1, 1, 0, 0, 0, 0, time.UTC))
+	f.Since, f.Until = q.Since.Truncate(time.Millisecond), cmp.Or(q.Until, endOfTime)
 	f.block, _ = netip.ParsePrefix(q.Address)
 	if a, err := netip.ParseAddr(q.Address); err == nil {
 		f.block = netip.PrefixFrom(a.Unmap(), a.Unmap().BitLen())
@@ -59,6 +64,15 @@ func NewFilter(q api.RecordQuery, members []string) (*Filter, error) {
 		}
 	}
 	return f, nil
+}
+
+// FlowFilter returns the filter of a query for recent flows. It looks up the services of an application in the view for each
+// flow, so that a stream includes those that start later.
+func FlowFilter(q api.FlowQuery, view *identity.View) *Filter {
+	return &Filter{
+		RecordQuery: api.RecordQuery{Kind: api.RecordCalls, Service: q.Service, Verdict: q.Verdict, Until: endOfTime},
+		isMember:    func(service string) bool { return directory.Selects(view, q.Service, service) },
+	}
 }
 
 func (f *Filter) check() error {
@@ -119,7 +133,9 @@ func (f *Filter) Call(c *api.Flow) bool {
 }
 
 func (f *Filter) involves(services ...string) bool {
-	named := func(s string) bool { return f.Service == "" || slices.Contains(f.services, s) }
+	named := func(s string) bool {
+		return f.Service == "" || slices.Contains(f.services, s) || f.isMember != nil && f.isMember(s)
+	}
 	inside := func(s string) bool { return f.Namespace == "" || strings.HasPrefix(s, f.Namespace+"/") }
 	return slices.ContainsFunc(services, named) && slices.ContainsFunc(services, inside)
 }

@@ -8,29 +8,8 @@ import (
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/identity"
 )
-
-func TestParseTime(t *testing.T) {
-	now := time.Date(2026, 1, 31, 3, 15, 0, 0, time.FixedZone("", 3600))
-	for text, want := range map[string]string{
-		"90m": "01-31 01:45", "7d": "01-24 03:15", "1d12h": "01-29 15:15", "2w": "01-17 03:15", "now": "01-31 03:15",
-		"03:00": "01-31 03:00", "23:00:30": "01-30 23:00",
-		"2026-01-05": "01-05 00:00", "2026-01-05 04:30": "01-05 04:30", "2026-01-05T04:30:00Z": "01-05 05:30",
-		"": "", "5": "", "-1h": "", "1d-1h": "", "25:00": "", "2026-02-30": "", "9999w2000000h": "",
-	} {
-		got, err := ParseTime(text, now)
-		if (err != nil) != (want == "") || (err == nil && got.In(now.Location()).Format("01-02 15:04") != want) {
-			t.Errorf("%q: %v, %v; want %q", text, got, err, want)
-		}
-	}
-
-	for since, want := range map[string]time.Duration{"02:30": time.Hour, "23:30": 4 * time.Hour, "2026-01-05T03:00": 30 * time.Minute} {
-		start, _ := ParseTime(since, now)
-		if end, err := ParseEnd("03:30", start, now); err != nil || end.Sub(start) != want {
-			t.Errorf("%s to 03:30 ends at %v, %v", since, end, err)
-		}
-	}
-}
 
 func TestFilterOfCalls(t *testing.T) {
 	at := time.Unix(1000, 0)
@@ -50,6 +29,17 @@ func TestFilterOfCalls(t *testing.T) {
 		f, err := NewFilter(q, nil)
 		if err != nil || f.Call(&call) != want || (want && !f.MayMatch(line)) {
 			t.Errorf("%+v: want %v; error %v", q, want, err)
+		}
+	}
+}
+
+func TestRecentFlowsHaveTheSameFilter(t *testing.T) {
+	call := api.Flow{Time: time.Unix(1000, 0), Client: "shop/web", Server: "data/pg", Backend: "data/db", Verdict: "deny"}
+	for q, want := range map[api.FlowQuery]bool{
+		{}: true, {Service: "data/db"}: true, {Service: "data/other"}: false, {Verdict: "deny"}: true, {Verdict: "allow"}: false,
+	} {
+		if got := FlowFilter(q, identity.NewIndex("node").View()).Call(&call); got != want {
+			t.Errorf("%+v: got %t", q, got)
 		}
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/directory"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/apirow"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/declared"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/history"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/impact"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/resolve"
 	"github.com/bulkhead-firewall/bulkhead/policy"
@@ -37,11 +38,10 @@ func (n *namespace) graph() api.Graph {
 // connections are not published.
 func (n *namespace) flows(service, verdict string) []api.Flow {
 	out := []api.Flow{}
+	filter := history.FlowFilter(api.FlowQuery{Service: service, Verdict: verdict}, n.view)
 	world := n.world(n.state)
 	for _, e := range n.used() {
-		row := n.flowRow(&world, &e)
-		involved := directory.Selects(n.view, service, row.Client) || directory.Selects(n.view, service, row.Server)
-		if involved && (verdict == "" || verdict == row.Verdict) {
+		if row := n.flowRow(&world, &e); filter.Call(&row) {
 			out = append(out, row)
 		}
 	}

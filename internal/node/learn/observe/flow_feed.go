@@ -7,8 +7,8 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
-	"github.com/bulkhead-firewall/bulkhead/internal/directory"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/apirow"
+	records "github.com/bulkhead-firewall/bulkhead/internal/model/history"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/feed"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -25,11 +25,8 @@ func (ob *Observer) FollowFlows(ctx context.Context, q api.FlowQuery, send func(
 }
 
 func (ob *Observer) matches(q api.FlowQuery) func(api.Flow) bool {
-	view := ob.index.View() // its remembered services stay current
-	return func(f api.Flow) bool {
-		involved := directory.Selects(view, q.Service, f.Client) || directory.Selects(view, q.Service, f.Server)
-		return involved && (q.Verdict == "" || f.Verdict == q.Verdict)
-	}
+	filter := records.FlowFilter(q, ob.index.View()) // the view's remembered services stay current
+	return func(f api.Flow) bool { return filter.Call(&f) }
 }
 
 // eventNames has the values of [api.Flow.Event].
