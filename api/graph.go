@@ -21,7 +21,7 @@ type Flow struct {
 	OnDeny      string    `json:"onDeny,omitempty"` // the action of a denial: "reject" or "drop"
 	Rule        string    `json:"rule,omitempty"`   // the deciding rule
 	Count       uint64    `json:"count"`
-	Event       string    `json:"event"`                 // birth, denied, ended, spoof, raw
+	Event       string    `json:"event"`                 // birth, denied, ended, spoof, raw, or lookup, whose Protocol is also lookup
 	AppProtocol string    `json:"appProtocol,omitempty"` // the detected application protocol; see Edge
 	Process     *Process  `json:"process,omitempty"`     // of the client, for new, unusual or denied connections
 

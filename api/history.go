@@ -39,6 +39,9 @@ type GenerationChange struct {
 	Name string `json:"name"` // "Policy shop/cart", "Policy shop/cart (shadow)", "mode of shop/cart"
 	What string `json:"what"` // created, changed, removed; for a mode "learn → enforce"
 	File string `json:"file,omitempty"`
+
+	Before string `json:"before,omitempty"` // the text of the policy, if it existed and is still known
+	After  string `json:"after,omitempty"`  // likewise
 }
 
 // Shadow compares a shadow policy with the active policies. It counts the connections of the workloads that the shadow

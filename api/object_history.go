@@ -21,7 +21,7 @@ type ObjectHistory struct {
 type ObjectChange struct {
 	Number   uint64       `json:"number"` // its Unix time, increased where needed to be unique
 	Time     time.Time    `json:"time"`
-	Who      string       `json:"who,omitempty"`  // the field manager, if it is known
+	Who      string       `json:"who,omitempty"`  // the field manager or the object of a GitOps controller, if it is known
 	Late     bool         `json:"late,omitempty"` // see [RecordedChange]
 	Policies []PolicyEdit `json:"policies,omitempty"`
 	Modes    []ModeEdit   `json:"modes,omitempty"`

@@ -53,7 +53,7 @@ type RecordedChange struct {
 	Time    time.Time `json:"time"`
 	Node    string    `json:"node"`
 	Number  uint64    `json:"number,omitempty"` // in the policy history of Node; 0 for a quarantine, an expiry or a restore
-	Cause   string    `json:"cause"`            // as in [Generation], or kubernetes, quarantine, expiry or restore
+	Cause   string    `json:"cause"`            // as in [Generation], or kubernetes, quarantine, expiry, restore or rules removed
 	Who     string    `json:"who,omitempty"`    // a user, a field manager, or the node that sent the change
 	Message string    `json:"message,omitempty"`
 	Late    bool      `json:"late,omitempty"` // it was made at an unknown time before the node found it

@@ -93,8 +93,11 @@ func TestHistory(t *testing.T) {
 		t.Errorf("first: %+v", list[4])
 	}
 	one, err := d.client.Generation(ctx, 4)
-	if err != nil || len(one.Changes) != 1 || one.Changes[0] != (api.GenerationChange{Name: "NetworkPolicy shop/a", What: "removed", File: "a.yaml:2"}) {
-		t.Errorf("generation 4: %+v, %v", one, err)
+	if err != nil || len(one.Changes) != 1 {
+		t.Fatalf("generation 4: %+v, %v", one, err)
+	}
+	if c := one.Changes[0]; c.Name != "NetworkPolicy shop/a" || c.What != "removed" || c.File != "a.yaml:2" || !strings.Contains(c.Before, "app: ad") || c.After != "" {
+		t.Errorf("generation 4: %+v; want the removal of shop/a with its text", c)
 	}
 
 	// Preview, then back: policies and modes of then, as generation 6.

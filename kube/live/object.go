@@ -44,8 +44,10 @@ type Object struct {
 	// this generation. Both are false if Status lacks the condition.
 	Accepted, Refused bool
 
-	// Manager is the field manager that last wrote a policy or a Namespace, at the time Managed. Neither is part of Data.
+	// Manager is the field manager that last wrote a policy or a Namespace, at the time Managed. If that is a GitOps
+	// controller, Source names its object, such as "Application shop (Argo CD)". None of these is part of Data.
 	Manager string
+	Source  string
 	Managed time.Time
 
 	Seen time.Time // when a watch delivered it; zero if it came from a list

@@ -40,7 +40,8 @@ func readPolicy(kind Kind, decode func(into any) error) (*item, error) {
 	if err := errors.Join(json.Unmarshal(marshal(withoutSpec(all)), &t), json.Unmarshal(all["metadata"], &metadata)); err != nil {
 		return nil, err
 	}
-	managedFields := metadata["managedFields"]
+	o := &Object{Kind: kind}
+	o.readManager(metadata)
 	removeManagedMetadata(metadata)
 	delete(all, "status")
 	all["metadata"] = marshal(metadata)
@@ -53,8 +54,7 @@ func readPolicy(kind Kind, decode func(into any) error) (*item, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s %s: %w", kind.One(), Key(t.Metadata.Namespace, t.Metadata.Name), err)
 	}
-	o := &Object{Kind: kind, Policy: text}
-	o.readManager(managedFields)
+	o.Policy = text
 	if kind.Native() {
 		status := t.Status
 		o.Generation = t.Metadata.Generation

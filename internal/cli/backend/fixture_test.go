@@ -53,7 +53,7 @@ func newCluster(t *testing.T, manifests ...string) *cluster {
 	})
 	c.node.Kubernetes.CatchUp(t.Context())
 	none := func() string { return "" }
-	c.backend = New(clusterconn.New(clusterconn.Options{Kubeconfig: kubeconfig}, pluginAgent), c, Options{DefaultNamespace: none, Scope: none, Attended: true})
+	c.backend = New(clusterconn.New(clusterconn.Options{Kubeconfig: kubeconfig, As: "ada"}, pluginAgent), c, Options{DefaultNamespace: none, Scope: none, Attended: true})
 	t.Cleanup(func() { _ = c.backend.Close() })
 	c.client = api.NewClientWithTransport("test", c.backend)
 	return c
@@ -118,6 +118,8 @@ func (c *cluster) RoundTrip(r *http.Request) (*http.Response, error) {
 			return respond([]api.Generation{g}, err)
 		}
 		return respond(c.node.Desired.History(r.Context(), 0))
+	case "POST " + api.PathRecords:
+		return serve(r, q.Records)
 	case "GET " + api.PathObjectHistory:
 		return respond(c.node.Kubernetes.History(r.Context()), nil)
 	}

@@ -1,12 +1,10 @@
 package backend
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/change"
@@ -41,46 +39,6 @@ func (b *Cluster) history(ctx context.Context, limit int) ([]api.Generation, err
 	return list, err
 }
 
-// attribute adds the user, the number and the message of the command that caused each change of objects, if the journal
-// has it. After an error, the rows stay as the daemon saw them.
-func (b *Cluster) attribute(ctx context.Context, rows []api.Generation, changes []api.ObjectChange) {
-	j, err := b.findJournal(ctx, func(history.Entry) bool { return true })
-	if err != nil || len(j.entries) == 0 {
-		return
-	}
-	for _, c := range changes {
-		i := slices.IndexFunc(rows, func(g api.Generation) bool { return g.Number == c.Number })
-		if i < 0 {
-			continue
-		}
-		if e := causeOf(c, j.entries); e != nil {
-			rows[i].Who = e.Who
-			rows[i].Message += fmt.Sprintf(" (change %d: %s)", e.Number, cmp.Or(e.Message, e.Cause))
-		}
-	}
-}
-
-// causeOf returns the entry that has all edits of a change of objects, or nil. Of several, it returns the nearest in time.
-func causeOf(c api.ObjectChange, entries []history.Entry) (cause *history.Entry) {
-	nearest := time.Minute // above the duration of a command, and the difference between clocks
-	for i, e := range entries {
-		lacksMode := func(m api.ModeEdit) bool { return !slices.Contains(e.Modes, m) }
-		lacksPolicy := func(p api.PolicyEdit) bool {
-			var before *object
-			if p.Before != "" {
-				before, _ = decode(p.Before) // nil matches no update
-			}
-			same := func(x api.PolicyText) bool { return x.PolicyName == p.PolicyName && x.Before == before.version() }
-			return !slices.ContainsFunc(e.Policies, same)
-		}
-		distance := e.Time.Sub(c.Time).Abs()
-		if distance < nearest && !slices.ContainsFunc(c.Modes, lacksMode) && !slices.ContainsFunc(c.Policies, lacksPolicy) {
-			cause, nearest = &entries[i], distance
-		}
-	}
-	return cause
-}
-
 func (b *Cluster) journalHistory(ctx context.Context, limit int) ([]api.Generation, error) {
 	j, err := b.readJournal(ctx, b.ownJournal())
 	if err != nil {
@@ -89,28 +47,30 @@ func (b *Cluster) journalHistory(ctx context.Context, limit int) ([]api.Generati
 	return history.OfEntries(j.entries, func(history.Entry) bool { return true }).List(limit)
 }
 
-// historyWith returns the history that a number belongs to.
-func (b *Cluster) historyWith(ctx context.Context, number uint64) (history.Log, error) {
+// historyWith returns the history that a number belongs to, and its changes of objects if it is the daemon's.
+func (b *Cluster) historyWith(ctx context.Context, number uint64) (history.Log, []api.ObjectChange, error) {
 	if number < history.FirstEntry {
 		h, err := b.daemon.ObjectHistory(ctx)
 		h.Changes = append(h.Changes, h.Earlier...)
-		return history.OfObjects(h, b.options.Scope()), err
+		return history.OfObjects(h, b.options.Scope()), h.Changes, err
 	}
 	matches := func(e history.Entry) bool { return e.Number == number }
 	j, err := b.findJournal(ctx, matches)
 	if err != nil {
-		return history.Log{}, err
+		return history.Log{}, nil, err
 	}
-	return history.OfEntries(j.entries, matches), nil
+	return history.OfEntries(j.entries, matches), nil, nil
 }
 
 func (b *Cluster) objectChange(ctx context.Context, number uint64) ([]api.Generation, error) {
-	objects, err := b.historyWith(ctx, number)
+	objects, changes, err := b.historyWith(ctx, number)
 	if err != nil {
 		return nil, err
 	}
 	g, err := objects.Show(number)
-	return []api.Generation{g}, err
+	rows := []api.Generation{g}
+	b.attribute(ctx, rows, changes)
+	return rows, err
 }
 
 // planRollback restores objects to their state after a change, or before the latest one. It returns nil if the

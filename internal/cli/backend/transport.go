@@ -50,6 +50,8 @@ func (b *Cluster) RoundTrip(r *http.Request) (*http.Response, error) {
 		if number, _ := strconv.ParseUint(q.Get("generation"), 10, 64); number >= history.FirstObjectChange {
 			return respond(b.objectChange(r.Context(), number))
 		}
+	case "POST " + api.PathRecords:
+		return b.records(r)
 	case "GET " + api.PathStatus:
 		return b.status(r)
 	}
@@ -114,7 +116,12 @@ func (b *Cluster) status(r *http.Request) (*http.Response, error) {
 	if rollbackErr != nil {
 		status.Warnings = append(status.Warnings, rollbackErr.Error())
 	}
-	out, err := respond(status, err)
+	return respondInstead(resp, status, err)
+}
+
+// respondInstead is like respond, with the headers of a daemon's response.
+func respondInstead[A any](resp *http.Response, answer A, err error) (*http.Response, error) {
+	out, err := respond(answer, err)
 	if err == nil {
 		out.Header = resp.Header
 		out.Header.Del("Content-Length")

@@ -200,6 +200,7 @@ func TestUndoByTeam(t *testing.T) {
 
 func TestHistoryNamesTheCommand(t *testing.T) {
 	c := newCluster(t, dbPolicy("db", "api", ""))
+	c.nameUser()
 	result := c.apply(api.ApplyRequest{Files: files(dbPolicy("db", "web", "")), Message: "for the new site"})
 
 	list, err := c.client.History(t.Context(), 1)

@@ -5,18 +5,22 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
+	"github.com/bulkhead-firewall/bulkhead/internal/policytools/folder"
+	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
 func (a *app) policyHistory() *cobra.Command {
 	var limit int
 	cmd := a.Listing(&cobra.Command{
 		Use:   "history [GENERATION]",
-		Short: "List policy and mode changes, or show one generation in detail",
+		Short: "List policy and mode changes, or show what one of them changed",
 		Args:  cli.ArgCount("at most one: GENERATION", 0, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 1 {
@@ -28,6 +32,7 @@ func (a *app) policyHistory() *cobra.Command {
 				if err != nil {
 					return err
 				}
+				a.addRecordedTexts(cmd.Context(), &g)
 				return a.Print(g, func() { a.printGeneration(g) })
 			}
 			list, err := a.history(cmd.Context(), limit)
@@ -93,9 +98,51 @@ func (a *app) printGeneration(g api.Generation) {
 		}
 		if c.File == "" {
 			fmt.Fprintf(a.Out, "%s: %s\n", c.Name, c.What)
-			continue
+		} else {
+			fmt.Fprintf(a.Out, "%-10s  %s  (%s)\n", c.What, c.Name, c.File)
 		}
-		fmt.Fprintf(a.Out, "%-10s  %s  (%s)\n", c.What, c.Name, c.File)
+		if !lacksText(c) && c.Before != c.After {
+			folder.PrintDiff(a.Out, c.Name, asLines(c.Before), asLines(c.After))
+		}
+	}
+}
+
+func asLines(text string) []byte {
+	if text == "" {
+		return nil
+	}
+	return []byte(strings.TrimSpace(text) + "\n")
+}
+
+// lacksText reports whether a version of a changed policy is unknown.
+func lacksText(c api.GenerationChange) bool {
+	existed, exists := c.What == "changed" || c.What == "removed", c.What == "changed" || c.What == "created"
+	return existed && c.Before == "" || exists && c.After == ""
+}
+
+// addRecordedTexts completes a generation from the node's history. A generation keeps only what a rollback needs, which
+// excludes the current policies and those of policyDir. After an error, the texts stay unknown.
+func (a *app) addRecordedTexts(ctx context.Context, g *api.Generation) {
+	lacking := map[string]*api.GenerationChange{}
+	for i, c := range g.Changes {
+		if lacksText(c) {
+			lacking[c.Name] = &g.Changes[i]
+		}
+	}
+
+	q := api.RecordQuery{Kind: api.RecordChanges, Texts: true, Since: g.Time.Add(-time.Second), Until: g.Time.Add(time.Minute)}
+	for more := len(lacking) > 0; more; more = len(lacking) > 0 && !q.Page.IsZero() {
+		page, _ := a.Client().Records(ctx, q)
+		for _, r := range page.Changes {
+			for _, e := range r.Edits {
+				name := state.PolicyRef{Key: policy.Key{Kind: e.Kind, Namespace: e.Namespace, Name: e.Name}, Shadow: e.Shadow}.String()
+				if c := lacking[name]; c != nil && r.Number == g.Number && c.What == e.What && !e.Partial {
+					c.Before, c.After = e.Before, e.After
+					delete(lacking, name)
+				}
+			}
+		}
+		q.Page = page.Next
 	}
 }
 

@@ -39,13 +39,29 @@ func (l Log) list(limit int, wanted func(*Generation) bool) ([]api.Generation, e
 	return out, err
 }
 
-// Show returns one generation with its changes.
+// Show returns one generation with its changes, and with the texts of policies that the storage has.
 func (l Log) Show(n uint64) (api.Generation, error) {
 	g, err := l.find(n)
 	if err != nil {
 		return api.Generation{}, err
 	}
-	return row(g), nil
+	out := row(g)
+	for i, c := range g.Changes {
+		out.Changes[i].Before, out.Changes[i].After = l.textOf(c.Before), l.textOf(c.After)
+	}
+	return out, nil
+}
+
+// textOf returns a version of a policy, or "" if it is not kept. The current one is not.
+func (l Log) textOf(version *PolicyState) string {
+	if version == nil {
+		return ""
+	}
+	texts, _ := l.Texts([]Hash{version.Text})
+	if text := texts[version.Text]; text != OmittedText {
+		return text
+	}
+	return ""
 }
 
 // Latest returns the newest generation that matches, or nil.

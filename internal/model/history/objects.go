@@ -57,20 +57,31 @@ func WithRecorded(h api.ObjectHistory, recorded []api.RecordedChange) api.Object
 
 		c := &h.Earlier[len(h.Earlier)-1]
 		c.Time, c.Who = r.Time, cmp.Or(r.Who, c.Who)
-		for _, e := range r.Edits {
-			if e.Partial && e.What != "created" {
-				e.Before = "# too long to be recorded\n" // an empty text would mean that it was created
-			}
-			switch {
-			case e.Kind == api.EditModeLabel:
-				c.Modes = append(c.Modes, api.ModeEdit{ModeLabel: api.ModeLabel{Namespace: e.Namespace, Service: e.Name, Mode: e.After}, Before: e.Before})
-			case e.What != "" && e.What != "expired":
-				name := api.PolicyName{Kind: e.Kind, Namespace: e.Namespace, Name: e.Name}
-				c.Policies = append(c.Policies, api.PolicyEdit{PolicyName: name, Before: e.Before, Removed: e.What == "removed"})
-			}
-		}
+		edits := ObjectChangeOf(r)
+		c.Policies, c.Modes = append(c.Policies, edits.Policies...), append(c.Modes, edits.Modes...)
 	}
 	return h
+}
+
+// OmittedText stands for an earlier version of a policy that a record lacks. An empty text would mean that it was created.
+const OmittedText = "# too long to be recorded\n"
+
+// ObjectChangeOf converts a recorded change of Kubernetes objects.
+func ObjectChangeOf(r api.RecordedChange) api.ObjectChange {
+	c := api.ObjectChange{Number: r.Number, Time: r.Time, Who: r.Who, Late: r.Late}
+	for _, e := range r.Edits {
+		if e.Partial && e.What != "created" {
+			e.Before = OmittedText
+		}
+		switch {
+		case e.Kind == api.EditModeLabel:
+			c.Modes = append(c.Modes, api.ModeEdit{ModeLabel: api.ModeLabel{Namespace: e.Namespace, Service: e.Name, Mode: e.After}, Before: e.Before})
+		case e.What != "" && e.What != "expired":
+			name := api.PolicyName{Kind: e.Kind, Namespace: e.Namespace, Name: e.Name}
+			c.Policies = append(c.Policies, api.PolicyEdit{PolicyName: name, Before: e.Before, Removed: e.What == "removed"})
+		}
+	}
+	return c
 }
 
 // changedNames lists the first few policies and modes that a generation changed.

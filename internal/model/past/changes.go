@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/history"
 )
 
 // spread is the time within which equal edits on different nodes count as one change. A node that applies the change
@@ -37,6 +38,9 @@ func (c *changes) add(page api.Records) {
 			shared = &sharedChange{Change: r, applied: map[string]time.Time{}}
 			shared.Widened = nil
 			c.list, c.latest[edits] = append(c.list, shared), shared
+		}
+		if shared.Cause == history.CauseCluster && r.Cause != history.CauseCluster { // only its origin knows the user
+			shared.Node, shared.Number, shared.Cause, shared.Who, shared.Message = r.Node, r.Number, r.Cause, r.Who, r.Message
 		}
 		shared.applied[r.Node] = r.Time
 		shared.Truncated = shared.Truncated || r.Truncated

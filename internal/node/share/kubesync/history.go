@@ -63,13 +63,13 @@ func (k *API) OnChange(f func(*desired.Plan, api.RecordedChange)) {
 	}
 }
 
-// managersOf names the field managers that have just written some objects. A write that only removes fields leaves no
-// entry, so an older entry is not its author.
+// managersOf names the field managers or GitOps sources that have just written some objects. A write that only removes
+// fields leaves no entry, so an older entry is not its author.
 func managersOf(keys map[string]bool, objects map[string]*live.Object) string {
 	var names []string
 	for key := range keys {
 		if o := objects[key]; o != nil && o.Manager != "" && o.Seen.Sub(o.Managed).Abs() < recentWrite {
-			names = append(names, o.Manager)
+			names = append(names, cmp.Or(o.Source, o.Manager))
 		}
 	}
 	return strings.Join(ordered.Union(names), ", ")
