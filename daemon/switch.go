@@ -26,6 +26,7 @@ func mainSwitch(args []string, stdout, stderr io.Writer) int {
 	socket := flags.String("socket", "", "`path` of the daemon's socket (default: the configured one)")
 	who := flags.String("who", "", "`user` to record (default: the caller)")
 	lift := flags.Bool("lift", false, "turn the switch off")
+	check := flags.Bool("check", false, "only report whether the switch has removed the rules")
 	if code, ended := onlyFlags(flags, args, stderr); ended {
 		return code
 	}
@@ -37,7 +38,7 @@ func mainSwitch(args []string, stdout, stderr io.Writer) int {
 	if *socket != "" && *socket != cfg.Socket { // the configuration describes another daemon
 		cfg = config.Config{Socket: *socket}
 	}
-	sw := uninstall.Switch{Config: cfg, Who: cmp.Or(*who, auditing.OwnUser()), Lift: *lift, Progress: stderr}
+	sw := uninstall.Switch{Config: cfg, Who: cmp.Or(*who, auditing.OwnUser()), Lift: *lift, Check: *check, Progress: stderr}
 	out, err := sw.Run(context.Background())
 	if err == nil {
 		err = json.NewEncoder(stdout).Encode(out)

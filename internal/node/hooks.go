@@ -28,6 +28,7 @@ func (n *Node) connectFlows(e env.Env) {
 	n.Dataplane.Connect(dataplane.Hooks{
 		Flow:            n.Attach.WithoutEarlyPackets(n.Observer.HandleRecord),
 		Ended:           n.Observer.HandleEnded,
+		Lookup:          n.Observer.HandleLookup,
 		Sent:            n.Observer.Sent,
 		Reconciled:      n.History.Confirm,
 		Listed:          n.Inventory.Listed,
@@ -99,6 +100,8 @@ func (n *Node) connectChanges() {
 		Alerts:     n.Alerting.OfKind,
 		CloseAlert: n.Alerting.Close,
 		StartsOpen: n.Attach.StartsWithoutDaemon,
+
+		RulesRemoved: n.History.RulesRemoved,
 	})
 	n.Attach.Connect(attach.Hooks{
 		AwaitPod:    n.Kubernetes.AwaitPod,

@@ -174,8 +174,8 @@ func (a *app) warnOfDirectLifts(results []directResult) {
 			a.Warn("the switch stays on for %s: %s", r.Node, quote.Text(r.err.Error()))
 		case r.ByDaemon:
 			a.Warn("the switch is lifted on %s too, by its own daemon", r.Node)
-		case !r.Unused:
-			a.Warn("the switch is lifted on %s, where new containers wait for the daemon again", r.Node)
+		case !r.Unused || r.Removal != nil:
+			a.Warn("the switch is lifted on %s, but that node stays open until its daemon returns; new containers wait for the daemon again", r.Node)
 		}
 	}
 }

@@ -24,6 +24,7 @@ func (a *app) status() *cobra.Command {
 			if err != nil {
 				return err
 			}
+			a.findRemovedRules(cmd.Context(), &s)
 			return a.Print(s, func() { a.printStatus(s) })
 		},
 	})

@@ -1,6 +1,7 @@
 package downtime
 
 import (
+	"cmp"
 	"errors"
 	"time"
 )
@@ -14,9 +15,13 @@ type Order struct {
 // Request has the uses of the emergency switch that no daemon has applied yet.
 type Request struct {
 	On      *Order    `json:"on,omitempty"`
-	Lift    *Order    `json:"lift,omitempty"` // it came after On
-	Written time.Time `json:"written"`        // distinguishes requests
+	Lift    *Order    `json:"lift,omitempty"`  // it came after On
+	First   *Order    `json:"first,omitempty"` // an earlier On, which has already removed the rules
+	Written time.Time `json:"written"`         // distinguishes requests
 }
+
+// Removal returns the use since which the node has no rules, or nil. A lift does not restore them.
+func (r Request) Removal() *Order { return cmp.Or(r.First, r.On) }
 
 // Outcome is what "bulkheadd switch" prints.
 type Outcome struct {
@@ -26,6 +31,7 @@ type Outcome struct {
 	Unused    bool   `json:"unused,omitempty"`    // there was nothing to change
 	Clustered bool   `json:"clustered,omitempty"` // the node has peers, which only a daemon can notify
 
+	Removal    *Order   `json:"removal,omitempty"`    // see [Request.Removal]; set only for a lift, and for a check
 	NotStarted []string `json:"notStarted,omitempty"` // refused containers that still do not run
 }
 

@@ -79,7 +79,7 @@ func (f *Filter) NodeUsesFront(r flow.Record) bool {
 }
 
 // readPublished returns the calls to published ports. It includes the node's own only where the proxy has other clients:
-// the workload logs one connection of the node for all, which may have been the proxy's.
+// the workload has one message and one counter for all of these.
 func (f *Filter) readPublished() (records []flow.Record, _ error) {
 	var own []flow.Record
 	err := f.published.read(f.kernel, func(h hit) {
@@ -91,7 +91,7 @@ func (f *Filter) readPublished() (records []flow.Record, _ error) {
 		r.Server, r.Port = b.target(r.Client), b.Port.Port
 		if !strings.HasPrefix(h.set.Name, ownCallsSet) {
 			records = append(records, b.w.ingressRecord(r, h))
-		} else if !h.known { // the workload's counter has the later ones
+		} else {
 			own = append(own, b.w.ingressRecord(r, h))
 		}
 	})

@@ -188,3 +188,11 @@ func (f *Filter) Hides(r flow.Record) bool {
 	fromSocket := r.Activity > 0 // its owner has shown that it is not the proxy's
 	return !r.Masqueraded && (f.masquerade.hides(f.kernel, r) || (!fromSocket && f.proxied(r)))
 }
+
+// Forwards reports whether the node has recently masqueraded or proxied a client for the server and port of a record that
+// has no client port.
+func (f *Filter) Forwards(r flow.Record) bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.masquerade.hides(f.kernel, r) || f.callersOf(r, true).others
+}

@@ -75,7 +75,7 @@ func (r *Reader) admitUnconfirmed(e *logEntry, now time.Time, lag time.Duration)
 
 	// A change of rules has removed the element, and the client may never try again. A workload gains nothing by forging
 	// a denial of its own call, but a record of an incoming call would accuse another workload.
-	return trusted && e.record.Direction == policy.Egress && e.record.Event == flow.Denied
+	return trusted && e.record.Direction == policy.Egress && e.record.Stopped()
 }
 
 // lateAfter is the lag beyond which a missing set element may simply have expired. Elements live for a minute.

@@ -43,3 +43,15 @@ func TestDenialBeforeChangeOfRules(t *testing.T) {
 		}
 	}
 }
+
+// TestAlertBeforeChangeOfRules is the same for a call that only mode alert let pass.
+func TestAlertBeforeChangeOfRules(t *testing.T) {
+	for verdict, want := range map[policy.Verdict]bool{policy.Alert: true, policy.Allow: false} {
+		r, now := &Reader{}, time.Now()
+		r.Emptied()
+		e := logEntry{key: LogKey{denied: true}, record: flow.Record{Event: flow.NewConnection, Verdict: verdict, Direction: policy.Egress}}
+		if got := r.admitUnconfirmed(&e, now, 0); got != want {
+			t.Errorf("%s: admitted %t, want %t", verdict, got, want)
+		}
+	}
+}

@@ -34,8 +34,8 @@ type side struct {
 
 func (g *graph) addCalls(page api.Records) {
 	for _, f := range page.Calls {
-		if f.Direction == "" || f.Event == "spoof" || f.Event == "raw" {
-			continue // a frame, and not a call
+		if f.Direction == "" || f.Event == "spoof" || f.Event == "raw" || f.Event == api.ProtocolLookup {
+			continue // a frame or a lookup, and not a connection
 		}
 		if e := g.edgeOf(f); e != nil {
 			f.Last = ordered.Earlier(f.Last, g.at)

@@ -48,7 +48,11 @@ func newRig(t *testing.T) *rig {
 		Config: &config.Config{Node: "b", Socket: string(r.files), StateDir: t.TempDir(), Cluster: &config.Cluster{}}, Log: slog.New(slog.DiscardHandler),
 		Now: clock, Index: r.node.Index, Alerts: r, Health: r.node.Health, Hub: hub,
 	}, r.node.Desired)
-	r.Connect(outage.Hooks{StartsOpen: r.node.Attach.StartsWithoutDaemon, Published: func(node string) int { return map[string]int{"c": 2}[node] }})
+	r.Connect(outage.Hooks{
+		StartsOpen:   r.node.Attach.StartsWithoutDaemon,
+		Published:    func(node string) int { return map[string]int{"c": 2}[node] },
+		RulesRemoved: r.node.History.RulesRemoved,
+	})
 	return r
 }
 

@@ -52,7 +52,7 @@ func (m *Monitor) reportDowntime(since time.Time, request downtime.Request, star
 	if attempts > 0 {
 		facts = append(facts, fmt.Sprintf("%s refused: %s", count.Of(attempts, "start was", "starts were"), count.List(refused, maxNamed)))
 	}
-	if o := request.On; o != nil {
+	if o := request.Removal(); o != nil {
 		facts = append(facts, fmt.Sprintf("%s removed all rules with the emergency switch at %s", o.Who, o.Time.UTC().Format(time.RFC3339)))
 	}
 

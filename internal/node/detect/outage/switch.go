@@ -29,6 +29,7 @@ func (m *Monitor) Open() {
 	m.request, _ = m.files.Request()
 	if m.request.On != nil {
 		m.excused.from = m.request.On.Time
+		m.hooks.RulesRemoved(*m.request.Removal())
 	}
 	if m.request.Lift != nil {
 		m.excused.until = m.request.Lift.Time

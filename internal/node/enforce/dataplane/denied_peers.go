@@ -10,7 +10,6 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/telemetry"
-	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
 // The kernel logs a denial once for each address, protocol and port, and then only counts it until its set element
@@ -37,10 +36,7 @@ func (d *deniedPeers) note(index *identity.Index, r *flow.Record) (taken bool) {
 	if !r.Stopped() || r.Sensor != flow.InNamespace || r.Direction == 0 {
 		return false
 	}
-	addr := r.Server
-	if r.Direction == policy.Ingress {
-		addr = r.Client
-	}
+	addr := peerOf(r)
 	sent := r.Time.Add(-firewall.LogDelay)
 	owner := ownerID(index, addr, sent)
 	if owner == "" && index.LastOwner(addr, sent) == nil {

@@ -57,6 +57,8 @@ type lookupOwner struct{ *workload }
 
 func (w lookupOwner) Reconcile() { w.schedule("alias") }
 
+func (w lookupOwner) RecordLookup(l lookups.Denied) { w.dp.hooks.Lookup(l) }
+
 func (w lookupOwner) RuleAfterLookup(me *identity.Workload, name string) string {
 	return w.dp.desired.Snapshot().At(w.scope.Index.View()).RuleAfterLookup(me, name)
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/firewall"
 	"github.com/bulkhead-firewall/bulkhead/flow"
+	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/routine"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -37,6 +38,18 @@ func (w *workload) onLog(r flow.Record) {
 	if !w.reverseEarlySession(r) {
 		w.dp.Report(w.id, r)
 	}
+}
+
+// onCounted receives a record from the counters. That of the node's address also counts the clients that the node proxies
+// or masquerades, which the node filter reports under their own addresses.
+func (w *workload) onCounted(r flow.Record) {
+	if r.Event == flow.Usage && r.Direction == policy.Ingress && w.dp.backends != nil {
+		view := w.dp.index.View()
+		if view.ResolveClient(view.Workload(w.id), view.Peer(r.Client)).Kind == identity.Node && w.dp.backends.Forwards(r) {
+			return
+		}
+	}
+	w.dp.Report(w.id, r)
 }
 
 // TopLogLosses names the workloads whose flow logs lost the most messages, as in ": shop/evil 97245, shop/web 3".
@@ -133,6 +146,9 @@ func (dp *Manager) Report(id string, r flow.Record) {
 		}
 		if taken := w.deniedPeers.note(dp.index, &r); taken {
 			w.schedule("denied peer")
+		}
+		if replaced := w.countedPeers.note(dp.index, &r); replaced {
+			w.schedule("replaced peer")
 		}
 		if r, report = w.withSharedDenials(r); report {
 			r, report = w.withNodeAccess(r)

@@ -82,6 +82,7 @@ type Manager struct {
 type Hooks struct {
 	Flow            func(id string, r flow.Record)             // a workload reported a flow
 	Ended           func(id string, r flow.Record)             // connections of a workload were ended
+	Lookup          func(lookups.Denied)                       // policy denied a DNS lookup
 	Sent            func(w Workload, v Volume)                 // a workload sent data in an interval
 	Changed         func(id string)                            // a workload was added to the index, updated or removed
 	Reconciled      func(id string)                            // the result of Confirmed may have changed

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/firewall"
-	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/resolve"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/dataplane/logguard"
@@ -66,7 +65,7 @@ func (w *workload) createMonitors() {
 	}
 	w.tamper = tamper.New(w.scope, &dp.monitoring.tampering, tamperOwner{w})
 	w.usage = usage.New(w.scope, w.flowLog, usage.Sink{
-		Flow: func(r flow.Record) { dp.Report(w.id, r) },
+		Flow: w.onCounted,
 		Sent: func(v Volume) { dp.hooks.Sent(w, v) },
 		Overflow: func(n uint64) {
 			dp.metrics.overflow.Add(n)

@@ -83,6 +83,7 @@ func (w *workload) prepareNode(g *nsHandle, f *facts, limits constraints, spec *
 // serve reconciles once for all waiting requests and returns a retry timer if that failed.
 func (w *workload) serve(ctx context.Context, g *nsHandle) <-chan time.Time {
 	r := w.takeRequests()
+	w.readFormerOwners()
 	w.readOutgoingUsage(r)
 	err := w.reconcile(ctx, g, r.cause)
 	w.notify(g, r, err)

@@ -86,6 +86,7 @@ type workload struct {
 	probesUnknown atomic.Bool                           // its node is not closed for the lack of that object
 
 	deniedPeers  deniedPeers
+	countedPeers countedPeers
 	held         handover.Holder
 	recent       recentChanges
 	sessions     earlySessions

@@ -43,6 +43,7 @@ type Switch struct {
 	Config config.Config // its Socket selects the daemon; the rest counts only if that has left no settings
 	Who    string
 	Lift   bool
+	Check  bool // change nothing
 
 	Progress io.Writer // receives a line for each container that Docker had given up
 }
@@ -55,6 +56,11 @@ func (s Switch) Run(ctx context.Context) (downtime.Outcome, error) {
 		settings = SettingsOf(&s.Config)
 	}
 	out := downtime.Outcome{Node: settings.Node, Clustered: settings.Clustered}
+	waiting, _ := files.Request()
+	if s.Check {
+		out.Removal = waiting.Removal()
+		return out, nil
+	}
 
 	result, err := s.callDaemon(ctx)
 	var refusal *api.Error
@@ -63,6 +69,9 @@ func (s Switch) Run(ctx context.Context) (downtime.Outcome, error) {
 		return out, err
 	}
 
+	if s.Lift {
+		out.Removal = waiting.Removal()
+	}
 	hasRun := found || !files.LastBeat().IsZero() || s.Config.StateDir != "" && exists(filepath.Join(s.Config.StateDir, store.FileName))
 	if !hasRun || s.Lift && !files.SwitchIsOn() {
 		out.Unused = true
@@ -73,12 +82,12 @@ func (s Switch) Run(ctx context.Context) (downtime.Outcome, error) {
 	}
 
 	order := &downtime.Order{Time: time.Now(), Who: s.Who}
+	request, _ := files.Request() // a daemon may have taken it meanwhile
 	if s.Lift {
-		request, _ := files.Request()
 		request.Lift = order
 		return out, files.PutRequest(request)
 	}
-	out.Workloads, err = s.open(settings, downtime.Request{On: order})
+	out.Workloads, err = s.open(settings, downtime.Request{On: order, First: request.Removal()})
 	if settings.Docker != "" {
 		out.NotStarted = docker.StartAllRefused(ctx, settings.Docker, s.Config.Socket, s.Progress)
 	}

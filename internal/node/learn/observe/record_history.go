@@ -1,9 +1,12 @@
 package observe
 
 import (
+	"strings"
+
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	dnslookups "github.com/bulkhead-firewall/bulkhead/internal/node/enforce/dataplane/lookups"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/desired"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/learn/record"
 	"github.com/bulkhead-firewall/bulkhead/policy"
@@ -52,4 +55,36 @@ func (ob *Observer) OpenCalls(id string, open []flow.Record) (out []record.Call)
 		out = append(out, ob.recorded(&Event{call, ruling, Lesson{Kind: flow.NewConnection}}))
 	}
 	return out
+}
+
+// HandleLookup adds a denied DNS lookup to the history and the live flows. No connection follows it, so it is the only
+// trace of the call.
+func (ob *Observer) HandleLookup(l dnslookups.Denied) {
+	w := l.Workload
+	name := w.Namespace + "/" + w.Name
+	by := strings.TrimPrefix(l.By.Namespace+"/"+l.By.Name, "/")
+	row := api.Flow{
+		Time:           l.Queried,
+		Direction:      policy.Egress.String(),
+		Workload:       name,
+		Client:         w.Service.String(),
+		ClientWorkload: name,
+		Server:         "dns",
+		Name:           l.Name,
+		Protocol:       api.ProtocolLookup,
+		Event:          api.ProtocolLookup,
+		Verdict:        api.VerdictAlert,
+		Mode:           l.Mode.String(),
+		Rule:           by,
+		Policies:       by,
+		Count:          1,
+	}
+	if l.Stopped {
+		row.Verdict = api.VerdictDeny
+	}
+	if len(w.Addrs) > 0 {
+		row.ClientIP = w.Addrs[0].String()
+	}
+	ob.hooks.History.AddLookup(row, w)
+	ob.flows.Add(row)
 }

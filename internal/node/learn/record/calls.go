@@ -50,6 +50,14 @@ func (r *Recorder) Add(c *Call) api.Flow {
 	return live
 }
 
+// AddLookup records the row of a DNS lookup by a workload.
+func (r *Recorder) AddLookup(row api.Flow, w *identity.Workload) {
+	row.Node, row.Time, row.Last = r.env.Config.Node, stamp(row.Time), stamp(row.Time)
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.addLocked(entry{Flow: row, outside: true}, w)
+}
+
 // lateCall is a call that was found in the kernel's sets, with the time and the whole count of its element.
 type lateCall struct {
 	entry

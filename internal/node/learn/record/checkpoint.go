@@ -22,6 +22,8 @@ type checkpoint struct {
 	Stopped bool      `json:"stopped"` // it ended cleanly
 	Origin  origin    `json:"origin"`
 
+	Ended []api.ProtectionPeriod `json:"ended,omitempty"` // by a clean stop, which has also written them to the files
+
 	// These rows are not in the files.
 	Protection []api.ProtectionPeriod `json:"protection,omitempty"`
 	Gaps       []api.Gap              `json:"gaps,omitempty"`
@@ -37,7 +39,7 @@ func (r *Recorder) saveCheckpoint(stopped time.Time) error {
 	c := checkpoint{
 		Began: r.began, Time: cmp.Or(stopped, now), Flushed: r.flushed, Stopped: !stopped.IsZero(),
 		Origin:     origin{Fresh: r.origin.Fresh, Found: maps.Clone(r.origin.Found)},
-		Protection: r.unwrittenPeriodsLocked(now), Gaps: slices.Clone(r.gaps),
+		Protection: r.unwrittenPeriodsLocked(now), Gaps: slices.Clone(r.gaps), Ended: r.ended,
 	}
 	for _, queued := range r.changes {
 		c.Gaps = append(c.Gaps, lostChange(queued.Row, api.GapLost))
@@ -82,6 +84,7 @@ func (r *Recorder) load() {
 	if !c.Time.IsZero() {
 		r.resume(c)
 	}
+	r.recordRemoval(c)
 
 	// Times that lie ahead are those of a clock that was set back.
 	written := ordered.Later(c.Flushed, r.lastRow(callStream))

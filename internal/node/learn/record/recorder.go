@@ -15,6 +15,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/internal/aligned"
+	"github.com/bulkhead-firewall/bulkhead/internal/files/downtime"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/dataplane"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/desired"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/learn/record/rowfile"
@@ -60,9 +61,10 @@ type Recorder struct {
 	origin    origin
 
 	// These serve the start.
-	stored  transition // to the state that the store had
-	written *time.Time // earlier daemons have written the calls before it; nil until the files are loaded
-	late    []lateCall // that arrived before then
+	stored  transition      // to the state that the store had
+	written *time.Time      // earlier daemons have written the calls before it; nil until the files are loaded
+	late    []lateCall      // that arrived before then
+	removal *downtime.Order // see RulesRemoved
 }
 
 // Stream has rows of one kind.

@@ -12,6 +12,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/files/downtime"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/history"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/resolve"
 	"github.com/bulkhead-firewall/bulkhead/internal/node"
@@ -40,6 +41,8 @@ type rig struct {
 	found  []flow.Record // in the sets of db-1 at a start
 	losses uint64
 	age    time.Duration // of the latest change of rules
+
+	removal *downtime.Order // that a starting daemon finds
 }
 
 func newRig(t testing.TB, edits ...func(*rig)) *rig {
@@ -70,6 +73,9 @@ func (r *rig) start() {
 		}
 		return r.open, true
 	}})
+	if r.removal != nil {
+		r.History.RulesRemoved(*r.removal)
+	}
 	r.must(r.Restore())
 	for _, found := range r.found {
 		r.Observer.HandleRecord("db-1", found)

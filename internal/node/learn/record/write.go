@@ -21,7 +21,8 @@ type writer struct {
 	began     time.Time // when the node did
 	flushed   time.Time // the end of the last batch of calls
 	described []api.RecordedChange
-	callsErr  error // of the last batch
+	ended     []api.ProtectionPeriod // by stop
+	callsErr  error                  // of the last batch
 }
 
 // write stores the queued rows, and with endBatch the calls. It needs the turn.
@@ -39,6 +40,7 @@ func (r *Recorder) write(endBatch bool) {
 func (r *Recorder) stop() {
 	r.mu.Lock()
 	now := r.followClockLocked()
+	r.ended = r.unwrittenPeriodsLocked(now)
 	for _, w := range r.workloads {
 		r.endPeriodLocked(w, now)
 	}

@@ -42,6 +42,7 @@ type Node struct {
 	cfg     Config
 	filter  *nodefilter.Filter
 	reading sync.Mutex // held while the filter's records are read, and during a trace
+	readAt  time.Time  // of the last reading; guarded by reading
 
 	grouped groupListing
 	tracked atomic.Bool // the node tracked connections before it had a shared group
@@ -144,7 +145,12 @@ func (n *Node) Trace(ctx context.Context, t *firewall.Trace, p firewall.Probe) (
 
 func (n *Node) report(records []flow.Record, err error) {
 	n.warnFilter(err)
+	since := n.readAt
+	n.readAt = time.Now()
 	for _, r := range records {
+		if r.Event == flow.Usage {
+			r.CountedSince = since
+		}
 		if w := n.cfg.Index.View().Owner(r.Client); w != nil && r.Direction == policy.Egress {
 			r.Workload = w.ID
 		}

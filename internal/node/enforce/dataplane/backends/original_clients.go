@@ -20,6 +20,9 @@ func (n *Node) Hides(r flow.Record) bool {
 	return mayBeProxy && !n.filter.NodeUsesFront(r) && procinfo.HeldByProxy(r)
 }
 
+// Forwards reports whether the node has recently called the server of a record for other clients.
+func (n *Node) Forwards(r flow.Record) bool { return n.filter.Forwards(r) }
+
 // OriginalClients returns the clients of the open TCP connections that a local server has with source, an address of the
 // node: those that the node masquerades or proxies, and source for the node's own. The filter remembers a client only for
 // a minute, and has never seen those that an adopted server already had.

@@ -15,6 +15,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/routine"
 	"github.com/bulkhead-firewall/bulkhead/internal/protocol/dnspacket"
 	"github.com/bulkhead-firewall/bulkhead/internal/protocol/packet"
+	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
 // reader reads the log of a workload's filter, and reports the denials in it.
@@ -103,14 +104,23 @@ func (w *Watcher) OnDenied(p packet.Packet) {
 	}
 }
 
-// Report raises the alerts that are due. readsResponses means that OnResponse receives the workload's responses.
+// Denied is a lookup that policy denies, whether or not it was stopped.
+type Denied struct {
+	alert.Lookup
+	Queried time.Time
+	By      policy.Key
+	Mode    policy.Mode
+}
+
+// Report records the denials that are due, and raises their alerts. readsResponses means that OnResponse receives the workload's responses.
 func (w *Watcher) Report(now time.Time, readsResponses bool) {
 	for _, l := range w.takeDue(now, readsResponses) {
+		w.owner.RecordLookup(l)
 		w.scope.Alerts.Send(l.Alert(w.scope.Config.Node))
 	}
 }
 
-func (w *Watcher) takeDue(now time.Time, readsResponses bool) (out []alert.Lookup) {
+func (w *Watcher) takeDue(now time.Time, readsResponses bool) (out []Denied) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	service := w.me.Service.String()
@@ -137,16 +147,18 @@ func (w *Watcher) takeDue(now time.Time, readsResponses bool) (out []alert.Looku
 		if d.exists || !d.answered {
 			w.history.add(service, d.name, requested)
 		}
-		out = append(out, alert.Lookup{
+		by := w.rules.DeniedBy(d.name)
+		l := alert.Lookup{
 			Time:     w.scope.Now(),
 			Workload: w.me,
 			Name:     d.name,
 			Searched: d.searched,
 			Domain:   d.domain,
-			Policy:   w.rules.DeniedBy(d.name).String(),
+			Policy:   by.String(),
 			Rule:     w.owner.RuleAfterLookup(w.me, d.name),
 			Stopped:  d.stopped,
-		})
+		}
+		out = append(out, Denied{Lookup: l, Queried: d.at, By: by.Key(), Mode: w.rules.Mode})
 	}
 	return out
 }

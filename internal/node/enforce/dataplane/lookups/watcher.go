@@ -51,6 +51,8 @@ type Owner interface {
 	PublishOpenLookups()
 	// RuleAfterLookup is [state.State.RuleAfterLookup] for the current policies.
 	RuleAfterLookup(me *identity.Workload, name string) string
+	// RecordLookup adds a denied lookup to the history of calls.
+	RecordLookup(Denied)
 }
 
 // New returns the Watcher of a workload.
