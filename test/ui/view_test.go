@@ -32,14 +32,18 @@ func serveGraph(t *testing.T, graph api.Graph) string {
 	return serveAPI(t, func() api.Graph { return graph }, nil)
 }
 
-// serveAPI is like serveGraph, but calls graph for each request, and has more responses by path.
+// serveAPI is like serveGraph, but calls graph for each request, and has more responses or handlers by path.
 func serveAPI(t *testing.T, graph func() api.Graph, more map[string]any) string {
 	routes := http.NewServeMux()
-	routes.HandleFunc(api.PathGraph, func(w http.ResponseWriter, _ *http.Request) { _ = json.NewEncoder(w).Encode(graph()) })
-	bodies := map[string]any{api.PathStatus: api.Status{Node: "node1"}, api.PathAlerts: []any{}}
+	current := func(w http.ResponseWriter, _ *http.Request) { _ = json.NewEncoder(w).Encode(graph()) }
+	bodies := map[string]any{api.PathGraph: http.HandlerFunc(current), api.PathStatus: api.Status{Node: "node1"}, api.PathAlerts: []any{}}
 	maps.Copy(bodies, more)
 	for path, body := range bodies {
-		routes.HandleFunc(path, func(w http.ResponseWriter, _ *http.Request) { _ = json.NewEncoder(w).Encode(body) })
+		handler, isHandler := body.(http.HandlerFunc)
+		if !isHandler {
+			handler = func(w http.ResponseWriter, _ *http.Request) { _ = json.NewEncoder(w).Encode(body) }
+		}
+		routes.Handle(path, handler)
 	}
 	daemon := httptest.NewServer(routes)
 	t.Cleanup(daemon.Close)

@@ -1,6 +1,6 @@
 // One line of the map: each port of it, what was seen, and which rule says what.
 
-import { send, type Edge, type Explanation } from './api';
+import { send, type Edge, type Explanation, type Refused } from './api';
 import { CallChart } from './CallChart';
 import type { Live } from './live';
 import { useAnswer } from './live';
@@ -49,11 +49,18 @@ export function EdgePanel({ client, server, line, live, actions }: Props) {
   );
 }
 
+/** explain asks about the first workloads of an edge or, if one has ended, about its services. The result is null if one of these is gone too. */
+async function explain(e: Edge): Promise<Explanation | null> {
+  const ask = (client: string, server: string) =>
+    send<Explanation>('explain', { client, server, protocol: e.protocol, port: e.port }).catch((refusal: Refused) => {
+      if (refusal.code !== 'not-found') throw refusal;
+      return null;
+    });
+  return (await ask(e.clients[0] ?? e.client, e.servers[0] ?? e.server)) ?? ask(e.client, e.server);
+}
+
 function Port({ edge: e, generation, until, actions }: { edge: Edge; generation: number; until?: number; actions: Actions }) {
-  const why = useAnswer(
-    () => send<Explanation>('explain', { client: e.clients[0] ?? e.client, server: e.servers[0] ?? e.server, protocol: e.protocol, port: e.port }),
-    [generation, e.verdict],
-  );
+  const why = useAnswer(() => explain(e), [generation, e.verdict]);
   return (
     <section>
       <h2>
@@ -75,7 +82,8 @@ function Port({ edge: e, generation, until, actions }: { edge: Edge; generation:
         {e.process && (<><dt>Process</dt><dd>{process(e.process)}</dd></>)}
       </dl>
       <CallChart edge={e} until={until} />
-      {until !== undefined && <p class="hint">Under the current policies:</p>}
+      {why.value === null && <p class="hint">One end of this call no longer exists, so no current policy decides it.</p>}
+      {until !== undefined && why.value && <p class="hint">Under the current policies:</p>}
       <Told error={why.error} />
       {why.value && (
         <dl>

@@ -41,6 +41,7 @@ export interface File extends wire.File {
 
 /** Refused is an error response, with the daemon's message. */
 export class Refused extends Error {
+  code?: string; // of the API
   patch?: string; // the change as YAML, if it must be committed to Git instead
 }
 
@@ -56,15 +57,17 @@ async function call(method: string, path: string, body?: unknown, headers?: Reco
   if (answer.ok) return answer;
   const text = await answer.text();
   let said = text;
+  let code: string | undefined;
   let patch: string | undefined;
   try {
-    const e = JSON.parse(text) as { message: string; details?: string; patch?: string };
+    const e = JSON.parse(text) as { code?: string; message: string; details?: string; patch?: string };
+    code = e.code;
     patch = e.patch;
     said = e.details ? `${e.message}: ${e.details}` : e.message;
   } catch {
     // not the daemon's, but what stands before it: plain text
   }
-  throw Object.assign(new Refused(said || answer.statusText), { patch });
+  throw Object.assign(new Refused(said || answer.statusText), { code, patch });
 }
 
 /** gather is like send for all nodes. It also returns those that did not answer. */

@@ -114,19 +114,26 @@ export function useLive() {
   return { live, error, deniedNow, refresh: () => wake.current() };
 }
 
-/** usePast is what the daemon knows of an earlier time; undefined until it has said so. */
+/** usePast returns the record of a time, or why it cannot be read. It returns neither until it has an answer for that very time. */
 export function usePast(live: Live | undefined, until: number | undefined): { past?: Live; error?: string } {
   const [asked, setAsked] = useState<number>();
   useEffect(() => {
     const timer = setTimeout(() => setAsked(until), 150); // a slider moves through many times
     return () => clearTimeout(timer);
   }, [until]);
-  const { value, error } = useAnswer(async () => (asked === undefined ? undefined : { at: asked, graph: await get<Graph>(`graph?recorded=${new Date(asked).toISOString()}`) }), [asked]);
+  const { value } = useAnswer(async () => (asked === undefined ? undefined : recorded(asked)), [asked]);
+  const answer = value?.at === until ? value : undefined;
   return useMemo(() => {
-    if (until === undefined || !live || !value) return { error: until === undefined ? undefined : error };
-    return { past: { ...live, until: value.at, graph: value.graph, alerts: live.alerts.filter((a) => Date.parse(a.first) <= value.at) }, error };
-  }, [live, value, error, until === undefined]);
+    if (!live || !answer?.graph) return { error: answer?.error };
+    return { past: { ...live, until: answer.at, graph: answer.graph, alerts: live.alerts.filter((a) => Date.parse(a.first) <= answer.at) } };
+  }, [live, answer]);
 }
+
+const recorded = (at: number): Promise<{ at: number; graph?: Graph; error?: string }> =>
+  get<Graph>(`graph?recorded=${new Date(at).toISOString()}`).then(
+    (graph) => ({ at, graph }),
+    (e: Error) => ({ at, error: e.message }),
+  );
 
 /** useAnswer asks the API for something, and again when one of on changes. What was there stays meanwhile. */
 export function useAnswer<T>(ask: () => Promise<T>, on: unknown[]): { value?: T; error?: string } {

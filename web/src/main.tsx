@@ -34,9 +34,10 @@ function App() {
   const [open, setOpen] = useState<ReadonlyMap<string, boolean>>(new Map());
   const [focus, setFocus] = useState<string>();
   const [allLines, setAllLines] = useState(false);
-  const [until, setUntil] = useState<number>();
+  const [chosen, setUntil] = useState<number>();
+  const until = preview ? undefined : chosen; // a preview is of now
   const { past, error: pastError } = usePast(present, until);
-  const live = (!preview && past) || present; // a preview is of now
+  const live = past ?? present;
 
   useEffect(() => {
     const follow = () => (setPlace(readPlace()), setPointed(undefined));
@@ -74,6 +75,7 @@ function App() {
     return picture(live.graph, { collapsed, focus, open, stages, changed: preview && [...preview.breaks, ...preview.opens, ...(preview.denies ?? [])] });
   }, [live?.graph, collapsed, focus, open, stages, preview]);
   const { drawing, error: layoutError } = useDrawing(wanted, room, allLines);
+  const drawnAt = useRef<number | undefined>(undefined); // the time that the drawing shows, unless that is now
 
   // In a large cluster, opening a namespace collapses the one that was open.
   const onFold = (group: string, to: boolean) => {
@@ -95,6 +97,10 @@ function App() {
     const problem = error ?? layoutError;
     return <main class="asking">{problem ? <p role="alert">{problem}</p> : <p>{live ? 'Arranging the map…' : 'Connecting to the daemon…'}</p>}</main>;
   }
+
+  // Until the record of a time has arrived and is arranged, the drawing is that of another time.
+  const loading = until !== undefined && !pastError && (!past || (drawing.busy && drawnAt.current !== until));
+  if (!drawing.busy) drawnAt.current = live.until;
 
   const drawn = drawing.picture;
   const cardOf = (name: string, client: boolean) => (client ? clientCard(drawn, name) : drawn.cardOf.get(name));
@@ -129,10 +135,10 @@ function App() {
         <p class="bar lost" role="alert">bulkheadd now runs version {show(live.status.version)}: <button onClick={() => location.reload()}>Reload the page</button></p>
       )}
       {layoutError && <p class="bar lost" role="alert">{layoutError}</p>}
-      {until !== undefined && <PastBar at={until} past={past} error={pastError} onNow={() => setUntil(undefined)} />}
+      {until !== undefined && <PastBar at={until} past={past} loading={loading} error={pastError} onNow={() => setUntil(undefined)} />}
       <ClusterBars live={present!} actions={actions} />
       <PendingBar pending={present!.status.pending} at={present!.at} actions={actions} />
-      <main>
+      <main class={loading ? 'loading' : undefined} aria-busy={loading}>
         <ServiceMap
           drawing={drawing}
           room={room}
@@ -164,7 +170,7 @@ function App() {
         {place.at === 'change' && <EditorPanel file={file} generation={present!.status.generation} onEdit={setFile} actions={actions} />}
         {place.at === 'history' && <HistoryPanel live={live} actions={actions} />}
       </main>
-      <Footer lines={drawn.lines} markOf={markOf} edges={present!.graph.edges} until={until} onUntil={setUntil} />
+      <Footer lines={loading ? [] : drawn.lines} markOf={markOf} edges={present!.graph.edges} until={until} onUntil={setUntil} />
     </div>
   );
   return (
