@@ -10,6 +10,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/config"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/fanout"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/health"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/ledger"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/store"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/telemetry"
 )
@@ -25,5 +26,6 @@ type Env struct {
 	Health        *health.Status
 	Audit         *auditing.Log
 	Hub           *fanout.Hub
+	Ledger        *ledger.Ledger // nil on a single node
 	NetlinkErrors telemetry.NetlinkErrors
 }

@@ -1,0 +1,103 @@
+package ledger
+
+import (
+	"context"
+	"maps"
+	"slices"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/fanout"
+)
+
+const (
+	// responseBytes is the size at which a response takes no further bucket.
+	responseBytes = 2 << 20
+	// maxCatchUps limits the copies that one query waits for.
+	maxCatchUps = 4
+)
+
+// pullRequest asks for the records of the buckets that differ, beginning with one of them.
+type pullRequest struct {
+	Sums [buckets]uint64
+	From uint
+}
+
+type pullResponse struct {
+	Entries []entry
+	Next    uint // the first bucket that the response does not cover
+}
+
+// Pull merges the copy of another node.
+func (l *Ledger) Pull(ctx context.Context, node string) error {
+	for next := uint(0); next < buckets; {
+		l.mu.Lock()
+		l.expireLocked()
+		q := pullRequest{Sums: l.sums, From: next}
+		l.mu.Unlock()
+
+		r, err := l.pull.Ask(ctx, node, q)
+		if err != nil {
+			return err
+		}
+		for _, e := range r.Entries {
+			l.merge(e)
+		}
+		next = max(r.Next, next+1)
+	}
+	return nil
+}
+
+func (l *Ledger) onPull(_ context.Context, _ string, q pullRequest) (pullResponse, error) {
+	var differing [buckets]map[entryID]*record
+	l.mu.Lock()
+	l.expireLocked()
+	for kind, t := range l.tables {
+		for key, r := range t.records {
+			if l.sums[r.bucket] == q.Sums[r.bucket] {
+				continue
+			}
+			if differing[r.bucket] == nil {
+				differing[r.bucket] = map[entryID]*record{}
+			}
+			differing[r.bucket][entryID{kind, key}] = r
+		}
+	}
+	l.mu.Unlock()
+
+	out := pullResponse{Next: q.From}
+	for size := 0; out.Next < buckets && size < responseBytes; out.Next++ {
+		for id, r := range differing[out.Next] {
+			out.Entries = append(out.Entries, entry{id.kind, id.key, r.encode()})
+			size += r.size
+		}
+	}
+	return out, nil
+}
+
+// Sum is equal for equal copies, and 0 for an empty one.
+func (l *Ledger) Sum() (sum uint64) {
+	if l == nil {
+		return 0
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, s := range l.sums {
+		sum ^= s
+	}
+	return sum
+}
+
+// CatchUp pulls the copies that differ from this one, so that a node that has just joined answers like the others.
+// nodes has a node for each [Ledger.Sum] that the responses to a query have reported.
+func (l *Ledger) CatchUp(ctx context.Context, nodes map[uint64]string) {
+	if l == nil {
+		return
+	}
+	own := l.Sum()
+	maps.DeleteFunc(nodes, func(sum uint64, _ string) bool { return sum == 0 || sum == own })
+	list := slices.Collect(maps.Values(nodes))
+	fanout.Each(ctx, list[:min(len(list), maxCatchUps)], func(ctx context.Context, node string) {
+		if err := l.Pull(ctx, node); err != nil {
+			l.log.Warn("records of removed nodes may be incomplete", "node", node, "err", err)
+		}
+	})
+}
