@@ -177,19 +177,19 @@ func (f *Folder) Hear(node, key string, s *Shared) {
 	defer f.mu.Unlock()
 	if s == nil || !s.valid() {
 		delete(f.remote[key], node)
+		if inherited := f.inherited[key][node]; inherited != nil {
+			putRemote(f.remote, key, node, inherited)
+		}
 		if len(f.remote[key]) == 0 {
 			delete(f.remote, key)
 		}
 		return
 	}
-	if f.remote[key] == nil {
-		if len(f.remote) >= maxRemoteAlerts {
-			return
-		}
-		f.remote[key] = map[string]*remoteAlert{}
+	if f.remote[key] == nil && len(f.remote) >= maxRemoteAlerts+len(f.inherited) {
+		return
 	}
 	remote := newRemoteAlert(node, s, f.Now())
-	f.remote[key][node] = remote
+	putRemote(f.remote, key, node, remote)
 	f.noteRequestsLocked(remote.Alert.Details)
 	if r := f.entries[key]; r != nil {
 		r.adoptAckAndMute(remote.Alert.Details)

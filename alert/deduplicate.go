@@ -36,6 +36,7 @@ type Folder struct {
 	next    time.Time // the earliest due time; zero if nothing is due
 
 	remote     map[string]map[string]*remoteAlert // alerts of other nodes, by key and node
+	inherited  map[string]map[string]*remoteAlert // likewise, of nodes that no longer run; see Inherit
 	lastShared map[string]sharedState             // the state in which each alert was last shared, by key
 	stale      bool                               // some alerts may need to be shared again
 	news       chan struct{}                      // buffered with capacity 1; see HasNews
@@ -110,6 +111,7 @@ func (f *Folder) Add(a Alert, from policy.Direction) []Alert {
 	}
 	if r == nil {
 		r = f.newEntryLocked(key, now)
+		f.continueLocked(r, &a, now)
 	}
 	if a.Kind == PortScan && (r.Sent.IsZero() || a.Details.Sweep != r.Alert.Details.Sweep) {
 		f.absorbIntoScanLocked(&a)

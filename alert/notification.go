@@ -118,7 +118,7 @@ func (f *Folder) List() []Alert { return f.ListOfKind("", nil) }
 // another kind's notification, it returns that part.
 //
 // It also replaces the [Edge.Until] of each edge by this node's text for the same change. The texts differ between nodes,
-// because the command that undoes a change names a generation, and each node numbers its own. untilByChange maps an
+// because the command that undoes a change names a node and its generation. untilByChange maps an
 // [Edge.Change] to this node's text.
 func (f *Folder) ListOfKind(kind Kind, untilByChange map[string]string) []Alert {
 	f.lock()

@@ -126,16 +126,21 @@ func (f *Folder) adoptLocked(id string, origins map[string]origin) {
 			if !remote.Alert.hasID(id, origins) || f.entries[key] != nil {
 				continue
 			}
-			r := f.newEntryLocked(key, f.Now())
-			r.Record = remote.Record
-			r.Alert = remote.Alert.clone()
-			r.Alert.Count = 0
-			r.Alert.Details.More = 0
-			for i := range r.Alert.Details.Edges {
-				r.Alert.Details.Edges[i].Count = 0
-				r.Alert.Details.Edges[i].by = [3]uint64{}
-			}
+			f.newEntryLocked(key, f.Now()).copyWithoutCounts(remote)
 		}
+	}
+}
+
+// copyWithoutCounts fills a new entry from the alert of another node.
+func (r *entry) copyWithoutCounts(remote *remoteAlert) {
+	key := r.Key
+	r.Record = remote.cloneRecord()
+	r.Key, r.Edges = key, min(r.Edges, len(r.Alert.Details.Edges))
+	r.Alert.Count = 0
+	r.Alert.Details.More = 0
+	for i := range r.Alert.Details.Edges {
+		r.Alert.Details.Edges[i].Count = 0
+		r.Alert.Details.Edges[i].by = [3]uint64{}
 	}
 }
 
