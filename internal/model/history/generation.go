@@ -61,6 +61,7 @@ type Generation struct {
 
 	Requested bool   `json:"requested,omitempty"` // a client of the API made it; the others are automatic or replicated
 	Undoes    uint64 `json:"undoes,omitempty"`    // the single generation that it reverts
+	Combines  uint64 `json:"combines,omitempty"`  // if it has several changes of other nodes: how many numbers they span
 
 	Changes []PolicyChange `json:"changes,omitempty"`
 	Modes   []ModeChange   `json:"modes,omitempty"`

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// Identity identifies a change on all nodes, although each node numbers its generations separately. A review decision
+// Identity identifies a change on all nodes, even if they have given it different numbers. A review decision
 // stores the ID of its change.
 type Identity struct {
 	ID   string

@@ -15,7 +15,7 @@ type Storage interface {
 // Log is a history.
 type Log struct {
 	Storage
-	// Since is 0 for a daemon's history, whose generations have consecutive numbers. In the history of Kubernetes objects
+	// Since is 0 for a daemon's history, whose generations are counted from 1. In the history of Kubernetes objects
 	// the numbers are Unix times, and Since is the time from which the history is complete.
 	Since uint64
 }

@@ -80,7 +80,7 @@ func (am *Manager) describeChange(p *desired.Plan, now time.Time) (objects, name
 		return "policies", "a change of policies in the Kubernetes API, " + at, undo
 	case p.Cause == desired.CauseFiles: // an undo does not change files
 		return "", fmt.Sprintf("generation %d of %s, %s, by files of policyDir", g.Number, am.cfg.Node, at), ""
-	case node != "": // each node numbers its generations separately
+	case node != "": // a concurrent change has another number on other nodes
 		undo = fmt.Sprintf(", on %s: %s", am.cfg.Node, command.Undo(g.Number))
 		return "", fmt.Sprintf("a change made on %s, %s", node, written.Local().Format("Jan _2 15:04:05")), undo
 	}

@@ -3,6 +3,7 @@ package desired
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
@@ -139,7 +140,7 @@ func (st *State) commitAndApply(ctx context.Context, p *Plan) (synced int, err e
 func (st *State) numberGeneration(ctx context.Context, p *Plan) {
 	st.stampSwitch(ctx, p)
 	if g := p.Change.Generation; g != nil {
-		g.Number = st.Snapshot().Generation + 1
+		st.assignNumber(p, g)
 		g.Who = p.who
 		auditing.SetAuthor(ctx, g)
 		if p.confirm > 0 {
@@ -155,6 +156,12 @@ func (st *State) noteStored(p *Plan) {
 	if g := p.Change.Generation; g != nil {
 		p.committed = g.Number
 		st.clock.newest.Store(g.Time.UnixNano())
+		if g.Combines > 0 {
+			st.combined.Store(g.Number)
+		}
+		if !p.Remote {
+			st.announceNumber(g.Number)
+		}
 	}
 	if p.Change.Pending != nil && *p.Change.Pending != nil {
 		st.pending.Set(*p.Change.Pending)
@@ -199,6 +206,7 @@ func (st *State) commit(p *Plan) error {
 	}
 	if !p.Remote {
 		p.Records = drafts
+		drafts = slices.Concat(drafts, st.draftLatest(p))
 		p.Change.Said = drafts
 	}
 	if err := st.storePlan(p); err != nil {

@@ -35,6 +35,11 @@ func (st *State) planRollback(r api.ApplyRequest) (*Plan, error) {
 	if pending != nil {
 		return st.planDecline(pending, history.CauseDeclined)
 	}
+	if r.Generation != nil {
+		if err := st.history().CheckSeparate(*r.Generation, true); err != nil {
+			return nil, err
+		}
+	}
 	p := st.newPlan("")
 	past, err := st.history().Rollback(r.Generation)
 	if err != nil {

@@ -102,3 +102,35 @@ func (st *State) AdoptHistory(r HistoryRequest, h store.History) error {
 	st.log.Info("policy history adopted from the cluster", "generation", newest, "count", len(h.Generations))
 	return nil
 }
+
+// LastCombined returns the number of the latest generation in which this daemon has combined changes, or 0.
+func (st *State) LastCombined() uint64 { return st.combined.Load() }
+
+// PartsWanted returns a request if a generation combines several changes.
+func (st *State) PartsWanted() (HistoryRequest, bool) {
+	g, _ := st.history().Latest(func(g *store.Generation) bool { return g.Combines > 0 }) // AdoptParts would fail too
+	if g == nil {
+		return HistoryRequest{}, false
+	}
+	return HistoryRequest{State: replicatedHash(st.Snapshot()), Joined: st.now()}, true
+}
+
+// AdoptParts replaces the generations that combine several changes with those changes, where another node's history has them.
+func (st *State) AdoptParts(h store.History) error {
+	st.change.Lock()
+	defer st.change.Unlock()
+	var parts []store.Generation
+	err := st.store.Generations(func(g store.Generation) bool {
+		for _, part := range g.Parts(h.Generations) {
+			// It is listed as if this node had received it alone.
+			part.Time, part.Cause, part.Who = g.Time, g.Cause, g.Who
+			part.Requested, part.UID, part.PID, part.Files = false, nil, 0, nil
+			parts = append(parts, part)
+		}
+		return true
+	})
+	if err != nil || len(parts) == 0 {
+		return err
+	}
+	return store.PutParts(st.store, store.History{Generations: parts, Texts: h.Texts})
+}

@@ -38,6 +38,9 @@ func (st *State) ApplyRemote(ctx context.Context, read func() []gossip.Record, r
 		st.followSwitch(ctx, st.overlayFor(records))
 	}
 
+	if slices.ContainsFunc(records, isNumberRecord) {
+		defer st.AnnounceNumber() // this node may have used a higher one
+	}
 	stored, err := st.applyRecords(ctx, records, report)
 	if !stored {
 		st.followSwitch(ctx, st.overlayFor(records))

@@ -198,6 +198,9 @@ func (st *State) storeModes(m *Modes) error {
 	st.health.Warn("emergency switch", "") // clears the warning
 	if !p.Remote {
 		st.unstored.CompareAndSwap(u, nil)
+		if latest := st.draftLatest(p); latest != nil {
+			st.hooks.Replicator.Publish(latest)
+		}
 	}
 	st.noteStored(p)
 	st.swapSnapshot(func(next *Snapshot) { next.Generation = max(next.Generation, p.committed) })

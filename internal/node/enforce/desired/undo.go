@@ -18,6 +18,9 @@ func (st *State) planUndo(r api.ApplyRequest) (*Plan, error) {
 	if pending != nil {
 		r.Change = pending.Generation
 	}
+	if err := st.history().CheckSeparate(r.Change, false); err != nil {
+		return nil, err
+	}
 	var target *history.Target
 	if r.Change == 0 && r.Scope != "" {
 		target, err = st.history().LatestIn(r.Scope, st.Snapshot().At(st.index.View()))

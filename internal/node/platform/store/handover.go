@@ -2,10 +2,8 @@ package store
 
 import (
 	"encoding/json"
-	"errors"
 	"fmt"
 	"maps"
-	"math"
 	"slices"
 
 	"go.etcd.io/bbolt"
@@ -80,28 +78,64 @@ func ExportHistory(s *Store, relevant func(*Generation) bool) (History, error) {
 // The generations keep their numbers, unless the newest would then be lower than atLeast. In that case all are
 // renumbered.
 func ReplaceHistory(s *Store, h History, atLeast uint64) (newest uint64, err error) {
-	exported := min(h.Generations[0].Number, math.MaxUint32)
-	newest = max(exported, atLeast, uint64(len(h.Generations)))
-	badText := func(hash Hash) bool { return HashOf(h.Texts[hash]) != hash }
+	exported := h.Generations[0].Number
+	newest = max(exported, atLeast)
+	if exported >= history.FirstObjectChange {
+		return 0, fmt.Errorf("generation %d: not the number of a daemon's change", exported)
+	}
 	err = s.update("history", func(tx *bbolt.Tx) error {
 		if err := recreate(tx, bucketHistory, bucketTexts, bucketTextUses); err != nil {
 			return err
 		}
-		errs := []error{tx.Bucket(bucketMeta).Delete(keyHistoryBytes)}
-		for i, g := range slices.Backward(h.Generations) {
-			if slices.ContainsFunc(referencedTexts(&g), badText) {
-				return fmt.Errorf("generation %d: a policy text is missing or does not match its hash", g.Number)
-			}
-			if g.Undoes != 0 {
-				g.Undoes += newest - uint64(i) - g.Number
-			}
-			g.Number = newest - uint64(i)
-			if g.State == history.StatePending { // only its own node can confirm it
-				g.State = ""
-			}
-			errs = append(errs, putGeneration(tx, &Change{Generation: &g, Texts: h.Texts}))
+		if err := tx.Bucket(bucketMeta).Delete(keyHistoryBytes); err != nil {
+			return err
 		}
-		return errors.Join(errs...)
+		return putForeign(tx, h, newest-exported)
 	})
 	return newest, err
+}
+
+// PutParts stores some generations of another node. They replace those with the same numbers.
+func PutParts(s *Store, h History) error {
+	return s.update("history", func(tx *bbolt.Tx) error {
+		own := openHistory(tx)
+		for _, g := range h.Generations {
+			if raw := own.list.Get(numberKey(g.Number)); raw != nil {
+				if err := own.remove(g.Number, raw); err != nil {
+					return err
+				}
+			}
+		}
+		if err := tx.Bucket(bucketMeta).Put(keyHistoryBytes, numberKey(own.bytes)); err != nil {
+			return err
+		}
+		return putForeign(tx, h, 0)
+	})
+}
+
+// putForeign adds the generations of another node, with their numbers raised by shift.
+func putForeign(tx *bbolt.Tx, h History, shift uint64) error {
+	badText := func(hash Hash) bool { return HashOf(h.Texts[hash]) != hash }
+	var previous uint64
+	for _, g := range slices.Backward(h.Generations) {
+		if g.Number <= previous {
+			return fmt.Errorf("generation %d: follows generation %d", g.Number, previous)
+		}
+		if slices.ContainsFunc(referencedTexts(&g), badText) {
+			return fmt.Errorf("generation %d: a policy text is missing or does not match its hash", g.Number)
+		}
+		previous = g.Number
+
+		g.Number += shift
+		if g.Undoes != 0 {
+			g.Undoes += shift
+		}
+		if g.State == history.StatePending { // only its own node can confirm it
+			g.State = ""
+		}
+		if err := putGeneration(tx, &Change{Generation: &g, Texts: h.Texts}); err != nil {
+			return err
+		}
+	}
+	return nil
 }

@@ -149,13 +149,17 @@ func (h *historyTx) prune(newest uint64) error {
 			return err
 		}
 	}
-	for {
+	count := 0 // numbers have gaps in a cluster
+	if err := h.list.ForEach(func(_, _ []byte) error { count++; return nil }); err != nil {
+		return err
+	}
+	for ; ; count-- {
 		key, raw := h.list.Cursor().First()
 		oldest := number(key)
 		if key == nil || oldest >= newest || oldest == pending.Generation {
 			return nil
 		}
-		withinLimits := oldest+maxGenerations > newest && h.bytes <= maxHistory
+		withinLimits := count <= maxGenerations && h.bytes <= maxHistory
 		if withinLimits {
 			return nil
 		}

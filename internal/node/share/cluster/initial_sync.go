@@ -14,7 +14,9 @@ import (
 // followAll applies all replicated keys, after publishing the policies and modes from before the node joined.
 func (c *Member) followAll(ctx context.Context) {
 	ids := map[gossip.ID]struct{}{}
-	for _, class := range []string{desired.ClassPolicy, desired.ClassLineage, desired.ClassMode, desired.ClassSwitch, gossip.ClassForget} {
+	for _, class := range []string{
+		desired.ClassPolicy, desired.ClassLineage, desired.ClassMode, desired.ClassSwitch, desired.ClassNumber, gossip.ClassForget,
+	} {
 		for _, rec := range c.State.List(class) {
 			ids[rec.ID()] = struct{}{}
 		}
@@ -36,6 +38,7 @@ func (c *Member) followAll(ctx context.Context) {
 	// Whether the state of a later member conflicts depends on the local workloads, which are not restored yet.
 	c.queue.add(list...)
 	c.follow(ctx, c.desired.BroughtLater)
+	c.desired.AnnounceNumber()
 }
 
 // seed publishes stored policies and modes that the cluster lacks. Those from before the node joined get an early

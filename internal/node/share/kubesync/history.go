@@ -75,6 +75,18 @@ func managersOf(keys map[string]bool, objects map[string]*live.Object) string {
 	return strings.Join(ordered.Union(names), ", ")
 }
 
+// writtenAt returns when the API server has stored the first of some objects, so that all nodes give their change the same
+// number. It returns now if no object has that time, as after a deletion.
+func writtenAt(keys map[string]bool, objects map[string]*live.Object, now time.Time) time.Time {
+	var first time.Time
+	for key := range keys {
+		if o := objects[key]; o != nil && now.Sub(o.Managed).Abs() < recentWrite && (first.IsZero() || o.Managed.Before(first)) {
+			first = o.Managed
+		}
+	}
+	return cmp.Or(first, now)
+}
+
 // record adds the edits of a mirrored plan. If one of them was discovered by listing objects instead of by a watch
 // event, its time and order are unknown. No rollback can then cross it.
 func (h *history) record(p *desired.Plan, objects map[string]*live.Object, now time.Time) {
@@ -104,7 +116,7 @@ func (h *history) record(p *desired.Plan, objects map[string]*live.Object, now t
 		continues = continues && !h.edited[key]
 	}
 	if !continues {
-		h.changes = append(h.changes, api.ObjectChange{Number: h.nextNumber(now), Time: now})
+		h.changes = append(h.changes, api.ObjectChange{Number: h.nextNumber(writtenAt(keys, objects, now)), Time: now})
 		h.sizes = append(h.sizes, 0)
 		h.edited = map[string]bool{}
 	}
