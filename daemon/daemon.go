@@ -98,7 +98,7 @@ func (d *Daemon) work(ctx context.Context, socket *server.Server) error {
 	defer stopBackground()
 	var background sync.WaitGroup
 	background.Go(func() {
-		routine.All(backgroundCtx, n.Dataplane.Serve, n.Setup.Run, n.Observer.Run, n.Alerting.Run, n.Tracing.Run)
+		routine.All(backgroundCtx, n.Dataplane.Serve, n.Setup.Run, n.Observer.Run, n.Alerting.Run, n.Tracing.Run, n.Ledger.Run)
 	})
 	background.Go(func() { n.HTTP.Run(backgroundCtx, socket.Handler()) })
 	n.Outage.ApplySwitch(ctx)
@@ -127,6 +127,7 @@ func (d *Daemon) work(ctx context.Context, socket *server.Server) error {
 	d.notify(systemd.SdNotifyStopping)
 	n.History.Stopping()
 	n.Dataplane.Stop()
+	n.HandOver()
 	n.Cluster.Stop()
 	n.Shadows.Flush()
 	stopBackground()

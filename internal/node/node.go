@@ -38,6 +38,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/env"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/fanout"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/health"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/ledger"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/store"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/telemetry"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/serve/httpserve"
@@ -52,6 +53,7 @@ type Node struct {
 	Store        *store.Store
 	Index        *identity.Index
 	Hub          *fanout.Hub
+	Ledger       *ledger.Ledger // nil on a single node
 	Metrics      *prometheus.Registry
 	Alerts       *alerting.Pipeline
 	Health       *health.Status
@@ -87,9 +89,12 @@ func New(cfg *config.Config, log *slog.Logger, now func() time.Time) *Node {
 		Alerts: alerting.NewPipeline(cfg.Node), Health: health.New(log),
 	}
 	n.Hub = newHub(cfg, n.Index)
+	if cfg.Cluster != nil {
+		n.Ledger = ledger.New(n.Store, n.Hub, log, now)
+	}
 	n.Audit = auditing.New(cfg, now, n.Store, n.Health)
 	e := env.Env{Config: cfg, Log: log, Now: now, Store: n.Store, Index: n.Index, Alerts: n.Alerts, Health: n.Health,
-		Audit: n.Audit, Hub: n.Hub, NetlinkErrors: telemetry.NewNetlinkErrors()}
+		Audit: n.Audit, Hub: n.Hub, Ledger: n.Ledger, NetlinkErrors: telemetry.NewNetlinkErrors()}
 	n.create(e)
 	n.connect(e)
 	n.registerMetrics(e.NetlinkErrors)
@@ -161,6 +166,7 @@ func (n *Node) registerMetrics(shared prometheus.Collector) {
 
 // Restore loads the state of the components from the open store. It does not touch the kernel.
 func (n *Node) Restore() error {
+	n.Ledger.Restore()
 	n.Alerting.Restore()
 	if err := n.Desired.Restore(n.Kubernetes.Restore); err != nil {
 		return err
@@ -183,4 +189,10 @@ func (n *Node) Restore() error {
 	n.Shadows.Restore()
 	n.Observer.Restore()
 	return nil
+}
+
+// HandOver adds to the ledger all that this node has observed. Call it before the node leaves its cluster.
+func (n *Node) HandOver() {
+	n.Shadows.HandOver(true)
+	n.Alerting.StoreAlerts()
 }

@@ -20,7 +20,9 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/auditing"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/config"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/env"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/fanout"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/health"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/ledger"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/routine"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/store"
 )
@@ -40,7 +42,12 @@ type Manager struct {
 	setup     *netsetup.Baseline
 	dataplane *dataplane.Manager
 	observer  *observe.Observer
+	hub       *fanout.Hub
 	hooks     Hooks
+
+	reports   *ledger.Table[reports] // nil on a single node
+	created   time.Time
+	exchanged exchange
 
 	alertFollowers alertFollowers
 	sent           sentCounter
@@ -74,6 +81,10 @@ func New(e env.Env, alerts *Pipeline, sinks *delivery.Sinks, desired *desired.St
 		setup:     setup,
 		dataplane: dp,
 		observer:  observer,
+		hub:       e.Hub,
+		reports:   ledger.Register(e.Ledger, "alerts", reportRules),
+		created:   e.Now(),
+		exchanged: exchange{added: map[string]*alert.Shared{}},
 		sent:      newSentCounter(),
 	}
 }

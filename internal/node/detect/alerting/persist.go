@@ -24,6 +24,7 @@ func (am *Manager) restoreAlerts() {
 		am.log.Error("alerts lost", "err", err)
 	}
 	am.alerts.List.Restore(list)
+	am.handOver(list, nil)
 	for _, r := range list {
 		if s, err := identity.ParseService(r.Alert.Client.Service); err == nil && r.Alert.Kind == alert.Spoof {
 			am.dataplane.AddForeignSender(s)
@@ -40,11 +41,13 @@ func (am *Manager) routineAlerts(ctx context.Context) {
 	})
 }
 
-// StoreAlerts writes the alerts that have changed.
+// StoreAlerts writes the alerts that have changed, and exchanges alerts with the ledger.
 func (am *Manager) StoreAlerts() {
 	am.storing.Lock()
 	defer am.storing.Unlock()
 	changed, removed := am.alerts.List.Changes()
+	am.handOver(changed, removed)
+	am.inherit()
 	err := am.store.PutAlerts(changed, removed)
 	if err != nil {
 		am.alerts.List.Redo(changed, removed)

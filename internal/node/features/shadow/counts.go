@@ -23,6 +23,7 @@ type nodeCounts struct {
 	Texts     map[string]store.Hash // its policies, unless Same
 	Workloads int
 	Used      map[string]*use // policies that select a workload of the node or have counted a connection
+	Ledger    uint64          `json:",omitempty"` // the sum of its copy
 }
 
 // use has the counts of one or more nodes for a policy.
@@ -70,7 +71,15 @@ func (tr *Tracker) Collect(ctx context.Context, nodes string) (*Counts, error) {
 	var q countsRequest
 	c.texts, q.Digest = textsOf(c.policies)
 	var err error
-	c.Coverage, err = tr.counts.Gather(ctx, nodes, q, c.add)
+	copies := map[uint64]string{}
+	c.Coverage, err = tr.counts.Gather(ctx, nodes, q, func(node string, n nodeCounts) {
+		c.add(node, n)
+		copies[n.Ledger] = node
+	})
+	if tr.ledger != nil && c.only == "" {
+		tr.ledger.CatchUp(ctx, copies)
+		c.addKept()
+	}
 	return c, err
 }
 
@@ -107,7 +116,7 @@ func (c *Counts) Totals(ref store.PolicyRef) (passed, denied, opened uint64) {
 // only to the nodes that have it.
 func (c *Counts) uncounted(ref store.PolicyRef) []string {
 	out := c.Gaps()
-	if from := c.policies.ByRef[ref].From; from == store.SourceAPI || from == store.SourceKubernetes {
+	if isReplicated(c.policies.ByRef[ref].From) {
 		for node, n := range c.differ {
 			if n.lacks[ref.StoreKey()] && n.workloads > 0 {
 				out = append(out, node)
@@ -161,7 +170,7 @@ func textsOf(snap *desired.Policies) (map[string]store.Hash, store.Hash) {
 func (tr *Tracker) localCounts(_ context.Context, q countsRequest) (nodeCounts, error) {
 	snap := tr.desired.Snapshot().Policies
 	texts, digest := textsOf(snap)
-	out := nodeCounts{Same: digest == q.Digest, Workloads: tr.dataplane.Count(), Used: map[string]*use{}}
+	out := nodeCounts{Same: digest == q.Digest, Workloads: tr.dataplane.Count(), Used: map[string]*use{}, Ledger: tr.ledger.Sum()}
 	if !out.Same {
 		out.Texts = texts
 	}

@@ -66,6 +66,7 @@ func (e *evidence) stored() *store.Evidence {
 			cmp.Compare(b.Count, a.Count),
 			a.Key.Compare(b.Key),
 			cmp.Compare(directionOf(a.ShadowKey), directionOf(b.ShadowKey)),
+			ordered.CompareBool(a.Opened, b.Opened),
 		)
 	})
 	for _, p := range e.phases {

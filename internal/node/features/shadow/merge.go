@@ -6,11 +6,10 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/store"
 	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
-	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
 // add merges the counts of another node. The result covers only the time in which all nodes that run a selected
-// workload were counting.
+// workload were counting, until [Counts.addKept] extends it.
 func (u *use) add(o *use) {
 	if o.Hits != nil {
 		if u.Hits == nil {
@@ -48,11 +47,7 @@ func addHits(sum, o *store.PolicyHits) {
 	sum.Resumed = ordered.Later(sum.Resumed, o.Resumed)
 	addHit(&sum.Rest, o.Rest)
 	for _, r := range o.Rules {
-		dir := policy.Egress
-		if r.Ingress {
-			dir = policy.Ingress
-		}
-		addHit(hitOfRule(sum, dir, r.Index), r.Hit)
+		addHit(hitOfRule(sum, directionOfHit(r), r.Index), r.Hit)
 	}
 }
 

@@ -19,6 +19,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/env"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/fanout"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/health"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/ledger"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/routine"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/store"
 )
@@ -36,9 +37,11 @@ type Tracker struct {
 	dataplane *dataplane.Manager
 	observer  *observe.Observer
 	hub       *fanout.Hub
+	ledger    *ledger.Ledger
 
 	shadows  shadows
 	hits     hits
+	handover *handover
 	counts   *fanout.Call[countsRequest, nodeCounts]
 	prepared atomic.Pointer[Counts] // of all nodes, for the next promotion
 }
@@ -57,6 +60,8 @@ func New(e env.Env, desired *desired.State, dp *dataplane.Manager, observer *obs
 		dataplane: dp,
 		observer:  observer,
 		hub:       e.Hub,
+		ledger:    e.Ledger,
+		handover:  newHandover(e.Ledger),
 	}
 	tr.counts = fanout.Register(e.Hub, "counts", tr.localCounts)
 	tr.shadows.seen = map[store.PolicyRef]*evidence{}
@@ -84,6 +89,7 @@ func (tr *Tracker) Restore() {
 	}
 	tr.hits.resume(stopped, tr.now())
 	tr.hits.follow(policies, tr.now())
+	tr.restoreHandover(policies)
 }
 
 // Run stores evidence and counters and promotes shadows until ctx ends.
@@ -91,6 +97,7 @@ func (tr *Tracker) Run(ctx context.Context) error {
 	return routine.Every(ctx, shadowEvery, func() {
 		tr.storeEvidence()
 		tr.storeHits(false)
+		tr.HandOver(false)
 		tr.promoteArmed(ctx)
 	})
 }
@@ -106,6 +113,7 @@ func (tr *Tracker) PoliciesChanged(p *desired.Plan) {
 	tr.shadows.arm(p.AutoPromote)
 	tr.shadows.follow(p.After)
 	tr.hits.follow(p.After, tr.now())
+	tr.noteChange(p)
 }
 
 // Count counts a flow record for the rule that decided it and for the shadows that select its workload.

@@ -28,6 +28,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/fanout"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/feed"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/health"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/ledger"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/routine"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/store"
 	"github.com/bulkhead-firewall/bulkhead/policy"
@@ -146,6 +147,7 @@ func New(e env.Env, desired *desired.State, setup *netsetup.Baseline, dp *datapl
 		Changed:    ob.markDirty,
 		Learning:   func(s identity.Service) bool { return ob.desired.ModesWithoutSwitch().Of(s) == policy.Learn },
 	})
+	ob.volumes.kept = ledger.Register(e.Ledger, "volumes", weekRules)
 	ob.history.Store(&history{})
 	return ob
 }

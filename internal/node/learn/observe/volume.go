@@ -13,6 +13,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/dataplane"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/ledger"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/store"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -25,6 +26,7 @@ type volumes struct {
 	mu        sync.Mutex
 	byService map[string]*alert.Volumes // by service
 	dirty     bool
+	kept      *ledger.Table[week]
 }
 
 // recentPeers lists the recent peers of a workload, or only the open connection that sent at least half of the bytes.
@@ -68,7 +70,9 @@ func (v *volumes) note(s identity.Service, t alert.VolumeTest, n uint64, now tim
 		v.dirty = true
 	}
 	before := history.Most(now)
+	v.exchangeLocked(s.String(), history)
 	usual, unusual = history.Note(t, n, now)
+	v.exchangeLocked(s.String(), history)
 	if history.Most(now) > before+before/10 { // smaller increases are not worth a write
 		v.dirty = true
 	}

@@ -27,17 +27,35 @@ type nodeLookups struct {
 	Records  map[string]*lookups.Record
 	Problems map[string]string
 	Aliases  map[string]map[string]string // the targets of allowed names that pass now, each with that name
+	Ledger   uint64                       `json:",omitempty"` // the sum of its copy
 }
+
+// anyNode stands for all nodes that have ever recorded lookups. It is not the name of a node.
+const anyNode = "*"
 
 func (q *Service) localLookups(context.Context, struct{}) (out nodeLookups, _ error) {
 	out.Records, out.Problems = q.Dataplane.Lookups()
 	out.Aliases = q.Dataplane.Aliases()
+	out.Ledger = q.Ledger.Sum()
 	return out, nil
 }
 
 func (q *Service) gatherLookups(ctx context.Context) (map[string]nodeLookups, []api.MissingNode, error) {
 	nodes := map[string]nodeLookups{}
-	coverage, err := q.calls.lookups.Gather(ctx, api.AllNodes, struct{}{}, func(node string, l nodeLookups) { nodes[node] = l })
+	copies := map[uint64]string{}
+	aliases := map[string]map[string]string{}
+	coverage, err := q.calls.lookups.Gather(ctx, api.AllNodes, struct{}{}, func(node string, l nodeLookups) {
+		nodes[node] = l
+		copies[l.Ledger] = node
+		for service, targets := range l.Aliases {
+			if aliases[service] == nil {
+				aliases[service] = map[string]string{}
+			}
+			maps.Copy(aliases[service], targets)
+		}
+	})
+	q.Ledger.CatchUp(ctx, copies)
+	nodes[anyNode] = nodeLookups{Records: q.Dataplane.KeptLookups(), Aliases: aliases}
 	return nodes, coverage.Missing, err
 }
 

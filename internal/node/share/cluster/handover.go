@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"errors"
 	"math/rand/v2"
 	"slices"
 	"sync"
@@ -16,11 +17,11 @@ import (
 )
 
 // Edges and policy history outlive the node that recorded them. Every node archives the edges of a node that
-// leaves, and a node that joins copies the archive and the history from the others.
+// leaves, and a node that joins copies the archive, the ledger and the history from the others.
 
 const (
 	// archiveSyncEvery is the interval at which the archive is compared with a random node's. After a change of
-	// membership it starts at followEvery and doubles.
+	// membership, or a generation that combines changes, it starts at followEvery and doubles.
 	archiveSyncEvery = 5 * time.Minute
 	// offerEvery limits how often other nodes are notified of edges beyond this node's quota.
 	offerEvery = time.Minute
@@ -95,11 +96,12 @@ func (c *Member) onArchive(_ context.Context, _ string, request rpc.Raw) (rpc.Ra
 func (c *Member) routineHandover(ctx context.Context) error {
 	var members []string
 	var nextSync, nextOffer time.Time
+	var combined uint64
 	pause := followEvery
 	return routine.Every(ctx, followEvery, func() {
 		c.archiveDeparted()
-		if alive := c.others(gossip.Alive); !slices.Equal(alive, members) {
-			members = alive
+		if alive := c.others(gossip.Alive); !slices.Equal(alive, members) || c.desired.LastCombined() != combined {
+			members, combined = alive, c.desired.LastCombined()
 			nextSync = time.Time{}
 			pause = followEvery
 		}
@@ -125,10 +127,16 @@ func (c *Member) routineHandover(ctx context.Context) error {
 func (c *Member) syncWith(ctx context.Context, node string) error {
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
+	if err := c.ledger.Pull(ctx, node); err != nil { // as with an earlier release, which has the rest
+		c.log.Debug("ledger not synchronized", "node", node, "err", err)
+	}
 	if _, err := c.pullEdges(ctx, node, false); err != nil {
 		return err
 	}
 	request, wanted := c.desired.HistoryWanted()
+	if !wanted {
+		request, wanted = c.desired.PartsWanted()
+	}
 	if !wanted {
 		return nil
 	}
@@ -136,7 +144,7 @@ func (c *Member) syncWith(ctx context.Context, node string) error {
 	if err != nil {
 		return err
 	}
-	return c.desired.AdoptHistory(request, history)
+	return errors.Join(c.desired.AdoptHistory(request, history), c.desired.AdoptParts(history))
 }
 
 func (c *Member) onHistory(_ context.Context, _ string, request desired.HistoryRequest) (store.History, error) {

@@ -34,6 +34,8 @@ func (c *Member) Stop() {
 	}
 	if c.leaving.Load() && c.life.Err() == nil {
 		c.OfferEdges(c.life)
+	} else if c.life.Err() == nil {
+		c.offerLedger()
 	}
 	c.journal.write(c.State, true) // earlier releases do not read the journal
 	c.cancel()

@@ -21,6 +21,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/config"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/env"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/fanout"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/ledger"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/routine"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/store"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/share/kubesync"
@@ -44,6 +45,8 @@ type Member struct {
 	kubernetes *kubesync.API
 	inventory  *kubesync.Inventory
 	hub        *fanout.Hub
+	ledger     *ledger.Ledger
+	setups     *ledger.Table[keptSetup]
 	calls      calls
 	journal    *journal
 	adjust     func(*gossip.Config) // nil except in simulations
@@ -97,6 +100,8 @@ func New(e env.Env, alerts *alerting.Pipeline, desired *desired.State, setup *ne
 		index:        e.Index,
 		audit:        e.Audit,
 		hub:          e.Hub,
+		ledger:       e.Ledger,
+		setups:       ledger.Register(e.Ledger, "setup", setupRules),
 		desired:      desired,
 		setup:        setup,
 		dataplane:    dp,
@@ -169,6 +174,8 @@ func (c *Member) applyChanges() {
 			keys = append(keys, gossip.ID{Class: x.Class, Key: x.Key})
 		case x.Kind == gossip.Endpoints:
 			endpoints = append(endpoints, x)
+		default:
+			c.receiveNews(x)
 		}
 	}
 	c.noteModes(keys)
@@ -185,5 +192,5 @@ func (c *Member) Run(ctx context.Context) error {
 	}
 	routineJournal := func(ctx context.Context) error { return c.journal.run(ctx, c.State) }
 	return routine.Group(ctx, c.routineCluster, c.routineReplicatedKeys, c.routineSwitch, c.routineEdges, c.routineHandover,
-		c.routineReplaced, c.routineEnded, c.routineSetup, c.routineSharedAlerts, routineJournal)
+		c.routineReplaced, c.routineEnded, c.routineSetup, c.routineSharedAlerts, c.routineNews, routineJournal)
 }

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/ledger"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/store"
 	"github.com/bulkhead-firewall/bulkhead/internal/protocol/dnspacket"
 	"github.com/bulkhead-firewall/bulkhead/policy"
@@ -26,6 +27,7 @@ const (
 type Record struct {
 	Active    time.Time            `json:"active"`
 	StartSeen bool                 `json:"startSeen,omitempty"` // the lookups of a workload were seen from its start
+	Started   time.Time            `json:"started,omitzero"`    // a recent time of such a start
 	Found     map[string]time.Time `json:"found,omitempty"`     // policy allowed them, and they exist
 	Absent    map[string]time.Time `json:"absent,omitempty"`    // policy allowed them, and they got NXDOMAIN
 	Requested map[string]time.Time `json:"requested,omitempty"` // policy denied them, or would have
@@ -35,7 +37,7 @@ func (r *Record) clone() *Record {
 	if r == nil {
 		return nil
 	}
-	return &Record{r.Active, r.StartSeen, maps.Clone(r.Found), maps.Clone(r.Absent), maps.Clone(r.Requested)}
+	return &Record{r.Active, r.StartSeen, r.Started, maps.Clone(r.Found), maps.Clone(r.Absent), maps.Clone(r.Requested)}
 }
 
 // outcome selects a list of a record.
@@ -48,6 +50,7 @@ func requested(r *Record) *map[string]time.Time { return &r.Requested }
 // History has the records of the services of one node. It is safe for concurrent use.
 type History struct {
 	store   *store.Store
+	kept    *ledger.Table[Record]
 	now     func() time.Time
 	changed func()
 
@@ -59,18 +62,21 @@ type History struct {
 }
 
 // NewHistory returns an empty History, which calls changed when [History.Store] has something to write.
-func NewHistory(s *store.Store, now func() time.Time, changed func()) *History {
-	return &History{store: s, now: now, changed: changed, records: map[string]*Record{}, unstored: map[string]bool{}}
+func NewHistory(s *store.Store, l *ledger.Ledger, now func() time.Time, changed func()) *History {
+	return &History{store: s, kept: ledger.Register(l, "lookups", keptRules(now)), now: now, changed: changed,
+		records: map[string]*Record{}, unstored: map[string]bool{}}
 }
 
 // Restore loads the records of a previous daemon.
 func (h *History) Restore() error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	return store.ReadLookups(h.store, h.records)
+	err := store.ReadLookups(h.store, h.records)
+	h.handOver(h.records)
+	return err
 }
 
-// Store writes the changed records.
+// Store writes the changed records, and adds them to the ledger.
 func (h *History) Store() error {
 	h.mu.Lock()
 	changed := map[string]*Record{}
@@ -80,6 +86,7 @@ func (h *History) Store() error {
 	clear(h.unstored)
 	h.mu.Unlock()
 
+	h.handOver(changed)
 	err := store.PutLookups(h.store, changed)
 	if err != nil {
 		h.mu.Lock()
@@ -135,8 +142,9 @@ func (h *History) started(service string) {
 			maps.DeleteFunc(names, func(_ string, last time.Time) bool { return r.Active.Sub(last) > keepFor })
 			changed = changed || len(names) < before
 		}
-		changed = changed || !r.StartSeen
-		r.StartSeen = true
+		if r.Active.Sub(r.Started) >= refreshEvery {
+			r.StartSeen, r.Started, changed = true, r.Active, true
+		}
 		return changed
 	})
 }
@@ -161,16 +169,8 @@ func (h *History) add(service, name string, list outcome) {
 
 // neverExisted reports whether the service looked up a name while that was allowed, and always got NXDOMAIN.
 func (h *History) neverExisted(service, name string) bool {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	r := h.records[service]
-	return r != nil && !r.Absent[name].IsZero() && r.Found[name].IsZero() && r.Requested[name].IsZero()
+	return h.has(service, name, absent) && !h.has(service, name, found) && !h.has(service, name, requested)
 }
 
 // existed reports whether the service has received an answer for a name while that was allowed.
-func (h *History) existed(service, name string) bool {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	r := h.records[service]
-	return r != nil && !r.Found[name].IsZero()
-}
+func (h *History) existed(service, name string) bool { return h.has(service, name, found) }

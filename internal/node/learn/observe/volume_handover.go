@@ -1,0 +1,51 @@
+package observe
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/alert"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/ledger"
+)
+
+// minKeptVolume is the smallest volume that is added to the ledger. Smaller ones do not raise the default threshold.
+const minKeptVolume = 1 << 20
+
+// week has the usual volumes of a service, as in [alert.Volumes]. The ledger has those of all nodes, so that a nightly
+// backup is not unusual on a new one.
+type week [7]alert.Day
+
+var weekRules = ledger.Rules[week]{Merge: week.with, Until: week.until, Bytes: 1 << 20}
+
+// with returns the later day, or else the higher volume, for each day of the week.
+func (w week) with(o week) week {
+	for i := range w {
+		if cmp.Or(cmp.Compare(w[i].Day, o[i].Day), cmp.Compare(w[i].Most, o[i].Most)) < 0 {
+			w[i] = o[i]
+		}
+	}
+	return w
+}
+
+func (w week) until() time.Time {
+	var last int64
+	for _, d := range w {
+		last = max(last, d.Day)
+	}
+	return time.Unix((last+int64(len(w)))*24*60*60, 0)
+}
+
+// exchangeLocked merges the volumes of a service with the ledger, to which it adds only days with a significant increase.
+func (v *volumes) exchangeLocked(service string, history *alert.Volumes) {
+	kept := v.kept.Get(service)
+	var news week
+	for i, d := range history.Days {
+		if d.Most >= minKeptVolume && (d.Day > kept[i].Day || (d.Day == kept[i].Day && d.Most > kept[i].Most+kept[i].Most/10)) {
+			news[i] = d
+		}
+	}
+	if news != (week{}) {
+		v.kept.Add(service, news)
+	}
+	history.Days = kept.with(history.Days)
+}

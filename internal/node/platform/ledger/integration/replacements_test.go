@@ -1,0 +1,298 @@
+//go:build !race
+
+package ledger_test
+
+import (
+	"context"
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/alert"
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/flow"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/node"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/dataplane/lookups"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/nodetest"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/config"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/store"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+var (
+	active = store.PolicyRef{Key: policy.Key{Kind: policy.KindPolicy, Namespace: "shop", Name: "db"}}
+	shadow = store.PolicyRef{Key: active.Key, Shadow: true}
+	apps   = []string{"db", "web", "report", "old"}
+)
+
+func addrOf(app string) netip.Addr {
+	return netip.AddrFrom4([4]byte{192, 0, 2, byte(1 + slices.Index(apps, app))})
+}
+
+// pool has real nodes with one clock. It carries their calls and news itself, so that no test waits for gossip.
+type pool struct {
+	t     *testing.T
+	now   time.Time
+	nodes []*member // the oldest first
+	made  int
+	bytes int // that the nodes have sent to each other
+}
+
+type member struct {
+	*node.Node
+	pool *pool
+	name string
+}
+
+func (m *member) Peers() (alive, down []string) {
+	for _, other := range m.pool.nodes {
+		if other != m {
+			alive = append(alive, other.name)
+		}
+	}
+	return alive, nil
+}
+
+func (m *member) Ask(ctx context.Context, to, what string, body []byte) ([]byte, error) {
+	i := slices.IndexFunc(m.pool.nodes, func(o *member) bool { return o.name == to })
+	return m.pool.nodes[i].Hub.Handlers()[what](ctx, m.name, body)
+}
+
+func (p *pool) must(err error) {
+	p.t.Helper()
+	if err != nil {
+		p.t.Fatal(err)
+	}
+}
+
+// add starts a node with the cluster's policy and shadow, on which web has looked up some names.
+func (p *pool) add(name string, lookedUp ...string) *member {
+	p.made++
+	m := &member{pool: p, name: name}
+	if name == "" {
+		m.name = fmt.Sprintf("node-%03d", p.made)
+	}
+	m.Node = nodetest.Create(p.t, p.t.TempDir(), func() time.Time { return p.now }, func(cfg *config.Config) {
+		cfg.Node = m.name
+		cfg.Cluster = &config.Cluster{Name: "test", Bind: netip.MustParseAddrPort("127.0.0.1:0")}
+	})
+	p.must(m.Cluster.Join(context.Background()))
+	p.t.Cleanup(m.Cluster.Stop)
+	m.Hub.Connect(m)
+
+	record := &lookups.Record{Active: p.now, Started: p.now, StartSeen: true, Found: map[string]time.Time{}}
+	for _, name := range lookedUp {
+		record.Found[name] = p.now
+	}
+	if len(lookedUp) > 0 {
+		p.must(store.PutLookups(m.Store, map[string]*lookups.Record{"shop/web": record}))
+	}
+	p.must(m.Restore())
+	p.nodes = append(p.nodes, m)
+	p.must(m.Ledger.Pull(p.t.Context(), p.nodes[0].name))
+	p.must(m.Dataplane.Restore())
+	for _, app := range apps {
+		m.Index.Upsert(identity.Workload{ID: app, Namespace: "shop", Name: app, Labels: identity.Labels{"app": app}, Local: true,
+			Service: identity.Service{Namespace: "shop", Name: app}, Addrs: []netip.Addr{addrOf(app)}, Source: identity.SourceCNI, Since: p.now})
+	}
+	m.apply(false, "web", "report", "old")
+	m.apply(true, "web")
+	return m
+}
+
+func (m *member) apply(asShadow bool, clients ...string) {
+	var rules []string
+	for _, app := range clients {
+		rules = append(rules, "{from: [{podSelector: {matchLabels: {app: "+app+"}}}]}")
+	}
+	text := "{apiVersion: bulkhead.dev/v1alpha1, kind: Policy, metadata: {name: db, namespace: shop},\n" +
+		" spec: {podSelector: {matchLabels: {app: db}}, policyTypes: [Ingress], ingress: [" + strings.Join(rules, ", ") + "]}}"
+	m.do(api.ApplyRequest{Shadow: asShadow, Files: []api.File{{Name: "db.yaml", Data: text}}})
+}
+
+func (m *member) do(r api.ApplyRequest) {
+	m.pool.t.Helper()
+	_, err := m.Query.Apply(m.pool.t.Context(), r)
+	m.pool.must(err)
+}
+
+// call reports a connection to db.
+func (m *member) call(client string) {
+	m.Observer.HandleRecord("db", flow.Record{Time: m.pool.now, Workload: "db", Event: flow.NewConnection, Sensor: flow.InNamespace,
+		Direction: policy.Ingress, Verdict: policy.Allow, Count: 1, Protocol: identity.TCP, Port: 5432, Client: addrOf(client), Server: addrOf("db")})
+}
+
+// raise reports an event about a service, and returns the notifications.
+func (m *member) raise(service string) []alert.Alert {
+	now := m.pool.now
+	return m.Alerts.List.Add(alert.Alert{Kind: alert.Tamper, Severity: alert.Medium, Node: m.name, Time: now, First: now, Last: now,
+		Client: alert.Party{Service: service}, Reason: "a route was added"}, 0)
+}
+
+func (m *member) alertOf(service string) alert.Alert {
+	m.pool.t.Helper()
+	for _, a := range m.Alerts.List.List() {
+		if a.Client.Service == service {
+			return a
+		}
+	}
+	m.pool.t.Fatalf("%s lists no alert about %s", m.name, service)
+	return alert.Alert{}
+}
+
+// pass advances the clock, and lets every node do its periodic work.
+func (p *pool) pass(d time.Duration) {
+	p.now = p.now.Add(d)
+	for _, m := range slices.Concat(p.nodes, p.nodes) {
+		m.Shadows.HandOver(false)
+		m.Alerting.StoreAlerts()
+		for batch, _ := m.Ledger.TakeNews(); batch != nil; batch, _ = m.Ledger.TakeNews() {
+			p.bytes += len(batch)
+			for _, other := range p.nodes {
+				other.Ledger.Hear(batch)
+			}
+		}
+	}
+}
+
+// kill removes the oldest node, which gets no chance to send anything.
+func (p *pool) kill() {
+	m := p.nodes[0]
+	p.nodes = p.nodes[1:]
+	m.Cluster.Stop()
+	p.must(m.Store.Close())
+}
+
+// size returns the bytes of a node's ledger, as a new node receives it.
+func (m *member) size() int {
+	response, err := m.Hub.Handlers()["ledger"](m.pool.t.Context(), "new", []byte("{}"))
+	m.pool.must(err)
+	return len(response)
+}
+
+// TestReplacements kills 200 nodes one after another. The last decides as the first would have, and neither the ledger nor
+// its traffic grows.
+func TestReplacements(t *testing.T) {
+	p := &pool{t: t, now: time.Now()}
+	began := p.now
+	first := p.add("", "weekly.example")
+	p.add("")
+	p.pass(time.Minute)
+	first.call("report")
+	lastReport := p.now
+	for _, service := range []string{"shop/open", "shop/acked", "shop/muted"} {
+		first.raise(service)
+	}
+	first.Alerts.List.Ack(first.alertOf("shop/acked").ID)
+	first.Alerts.List.Mute(first.alertOf("shop/muted").ID, p.now.AddDate(1, 0, 0))
+	first.do(api.ApplyRequest{Do: api.DoPromote, Names: []api.PolicyName{{Namespace: "shop", Name: "db"}}, After: 5})
+	p.pass(2 * time.Second)
+
+	const replacements = 200
+	var m *member
+	var sizes, traffic []int
+	for i := range replacements {
+		if i%10 == 0 {
+			m = p.add("", "daily.example")
+		} else {
+			m = p.add("")
+		}
+		p.kill()
+		p.pass(30 * time.Minute)
+		m.call("web")
+		if sent := m.raise("shop/acked"); len(sent) > 0 {
+			t.Fatalf("replacement %d sends an acknowledged alert again: %+v", i, sent)
+		}
+		p.pass(2 * time.Second)
+		if i%50 == 49 {
+			sizes, traffic, p.bytes = append(sizes, m.size()), append(traffic, p.bytes), 0
+		}
+	}
+	if slices.Max(sizes) > sizes[0]*21/20 || slices.Max(traffic) > traffic[0]*21/20 {
+		t.Errorf("for each 50 replacements: a ledger of %v bytes, and %v bytes of news; want no growth", sizes, traffic)
+	}
+
+	counts, err := m.Shadows.Collect(t.Context(), api.AllNodes)
+	p.must(err)
+	s := counts.Shadow(shadow)
+	if s.Passed != replacements || s.Denied != 1 || !s.Since.Equal(began) || !strings.Contains(fmt.Sprint(s.Missing), "it would deny shop/report") {
+		t.Errorf("shadow: %+v; want all connections since %v, and the denial as an obstacle", s, began)
+	}
+	own, err := p.nodes[0].Shadows.Collect(t.Context(), p.nodes[0].name)
+	p.must(err)
+	if s := own.Shadow(shadow); s.After != 5 || s.Denied != 0 {
+		t.Errorf("the oldest node alone: %+v; want it to have taken over the promotion, and only its own counts", s)
+	}
+	stats := counts.RuleStats(active.Key)
+	if report := stats.Rules[1].Last; !stats.Since.Equal(began) || report == nil || !report.Equal(lastReport) || stats.Rules[2].Last != nil {
+		t.Errorf("rules: %+v; want them counted since %v, with one use by report and none by old", stats, began)
+	}
+
+	names, err := m.Query.Lookups(t.Context())
+	p.must(err)
+	if web := names.Services[len(names.Services)-1]; !slices.Equal(web.Names, []string{"daily.example", "weekly.example"}) {
+		t.Errorf("lookups: %+v", web)
+	}
+	open, acked, muted := m.alertOf("shop/open"), m.alertOf("shop/acked"), m.alertOf("shop/muted")
+	if open.Count != 1 || !open.Details.Acked.IsZero() || acked.Details.Acked.IsZero() || muted.Details.Muted.IsZero() {
+		t.Errorf("alerts: open %+v, acknowledged %+v, muted %+v", open.Details, acked.Details, muted.Details)
+	}
+	if sent := m.raise("shop/muted"); len(sent) > 0 {
+		t.Errorf("a muted alert is sent: %+v", sent)
+	}
+
+	m.Alerts.List.Ack(open.ID)
+	p.pass(time.Second)
+	if a := p.nodes[0].alertOf("shop/open"); a.Details.Acked.IsZero() {
+		t.Error("the acknowledgement of an inherited alert has not reached the other node")
+	}
+}
+
+// TestTextReturns verifies that a policy or shadow that returns after another version does not get its earlier counts.
+func TestTextReturns(t *testing.T) {
+	p := &pool{t: t, now: time.Now()}
+	p.add("").call("report")
+	m := p.add("")
+	p.pass(time.Minute)
+	p.kill()
+
+	m.apply(false, "web", "report")
+	m.apply(true, "old")
+	p.pass(time.Hour)
+	returned := p.now
+	m.apply(false, "web", "report", "old")
+	m.apply(true, "web")
+	p.pass(time.Minute)
+	m = p.add("")
+	p.kill()
+
+	counts, err := m.Shadows.Collect(t.Context(), api.AllNodes)
+	p.must(err)
+	if s, stats := counts.Shadow(shadow), counts.RuleStats(active.Key); s.Denied > 0 || !s.Since.Equal(returned) || !stats.Since.Equal(returned) {
+		t.Errorf("shadow %+v, rules %+v; want both to begin at %v", s, stats, returned)
+	}
+}
+
+// TestReimagedNode verifies that an alert is listed once while its node runs, and again when that returns without its disk.
+func TestReimagedNode(t *testing.T) {
+	p := &pool{t: t, now: time.Now()}
+	m := p.add("a")
+	p.add("b")
+	m.raise("shop/web")
+	p.pass(time.Second)
+	if a := m.alertOf("shop/web"); a.Count != 1 {
+		t.Errorf("count %d, want 1", a.Count)
+	}
+
+	p.kill()
+	p.now = p.now.Add(time.Minute)
+	m = p.add("a")
+	p.pass(time.Second)
+	if a := m.alertOf("shop/web"); a.Count != 1 || !a.Details.Acked.IsZero() {
+		t.Errorf("after reimaging: %+v", a)
+	}
+}
