@@ -1,0 +1,88 @@
+package store
+
+// Fate is what happens to a kind of state when its node is removed, even without a warning.
+type Fate int
+
+const (
+	// HandedOver means that other nodes have it, and pass it on to those that join later.
+	HandedOver Fate = iota + 1
+	// NamedGap means that it is lost, and that answers which would include it say so.
+	NamedGap
+	// Disposable means that no decision needs it once the node and its workloads are gone.
+	Disposable
+)
+
+// Fates declares the fate of every bucket, every key of the bucket meta and every file in stateDir, with the means or the
+// reason. A test fails for a kind that is missing. Evidence for a decision is never disposable: add it to package ledger.
+var Fates = map[string]struct {
+	Fate Fate
+	Why  string
+}{
+	// Intent.
+	"bucket policies":     {HandedOver, "replicated keys"},
+	"bucket modes":        {HandedOver, "replicated keys"},
+	"bucket said":         {HandedOver, "replicated keys, which are published right after the commit"},
+	"key defaultMode":     {HandedOver, "replicated keys"},
+	"key emergencySwitch": {HandedOver, "replicated keys"},
+	"bucket history":      {HandedOver, "every node records each change under one number, and a new node copies the history"},
+	"bucket texts":        {HandedOver, "with the history"},
+	"bucket textUses":     {Disposable, "derived from the history"},
+	"key historyBytes":    {Disposable, "derived from the history"},
+	"key pending":         {Disposable, "the change stays in the history of every node, where it can be undone"},
+	"bucket files":        {Disposable, "a copy of the node's own folders"},
+	"file policies.copy":  {Disposable, "a copy of the policies and modes"},
+	"key joined":          {Disposable, "describes only this node"},
+	"key membersRecorded": {Disposable, "marks a migration of this store"},
+
+	// Observations.
+	"bucket edges":         {HandedOver, "gossip, then the archive"},
+	"bucket archive":       {HandedOver, "new nodes copy it"},
+	"bucket baseline":      {HandedOver, "with the edges and their review decisions"},
+	"bucket services":      {HandedOver, "the archive has the labels of both ends of an edge"},
+	"bucket ledger":        {HandedOver, "new nodes copy it"},
+	"bucket evidence":      {HandedOver, "the ledger"},
+	"bucket hits":          {HandedOver, "the ledger"},
+	"key countedUntil":     {HandedOver, "the ledger has the resulting time without counts"},
+	"bucket lookups":       {HandedOver, "the ledger"},
+	"bucket network setup": {HandedOver, "the ledger"},
+	"key volumes":          {HandedOver, "the ledger"},
+
+	// Alerts.
+	"bucket alerts":    {HandedOver, "the ledger, with acknowledgements and mutes"},
+	"key responses":    {Disposable, "a capture ends with its node; responses that outlast it are replicated with their end"},
+	"bucket unsent":    {Disposable, "the alerts themselves are in the ledger"},
+	"bucket sinks":     {Disposable, "positions in the unsent alerts"},
+	"key postedEvents": {Disposable, "at worst an Event is posted again"},
+	"key looked":       {Disposable, "every node reports the rules that expire"},
+	"file captures":    {Disposable, "packets of the node's own workloads"},
+
+	// The past.
+	"file history":     {NamedGap, "queries about the past name the removed node"},
+	"file audit.jsonl": {Disposable, "every node audits each replicated change that it applies"},
+	"key audit":        {Disposable, "the newest line of the audit log"},
+
+	// The node and its workloads.
+	"bucket workloads":     {Disposable, "they end with the node"},
+	"bucket names":         {Disposable, "DNS answers to the node's own workloads"},
+	"bucket former owners": {Disposable, "names late packets on this node"},
+	"key heldDenials":      {Disposable, "rules of the node's own workloads"},
+	"key left":             {Disposable, "describes the node's kernel"},
+	"key clockAnchor":      {Disposable, "describes the node's clock"},
+	"key lost":             {Disposable, "describes this store"},
+	"key schema":           {Disposable, "describes this store"},
+	"bucket meta":          {Disposable, "only holds the keys"},
+	"file state.db":        {Disposable, "only holds the buckets"},
+	"file docker-since":    {Disposable, "describes the node's Docker"},
+	"file docker.json":     {Disposable, "describes the node's Docker"},
+	"file grace":           {Disposable, "describes the node's daemon"},
+	"file node.key":        {Disposable, "a new machine has its own"},
+
+	// Copies of what others have.
+	"bucket kubernetes":      {Disposable, "a cache of the Kubernetes API"},
+	"key partialCache":       {Disposable, "describes that cache"},
+	"key modeLabels":         {Disposable, "a cache of the Kubernetes API"},
+	"key excludedNodes":      {Disposable, "every node notes them"},
+	"bucket cluster":         {Disposable, "a copy of the gossip state"},
+	"bucket cluster journal": {Disposable, "a copy of the gossip state"},
+	"key snapshot":           {Disposable, "a copy of the gossip state"},
+}
