@@ -45,6 +45,7 @@ func (m *registry) forget(services []Service, living map[Service]bool) {
 
 func (m *registry) deleteLocked(s Service) {
 	m.unindexTemplateLocked(m.spaces[s.Namespace][s.Name])
+	m.unindexStemLocked(m.spaces[s.Namespace][s.Name])
 	delete(m.spaces[s.Namespace], s.Name)
 	if len(m.spaces[s.Namespace]) == 0 {
 		delete(m.spaces, s.Namespace)

@@ -1,16 +1,28 @@
 package identity
 
+import "slices"
+
 // KeptService returns the service of a workload in the index, which is normally w.Service.
 //
 // In v0.4.0 and earlier, the name of a service included the parts that identify one run (see nameOfRun). If the index
 // remembers the workload under such a name, the workload keeps it, so that its edges, decisions, mutes and modes still
-// apply. Later runs get the name without those parts (see lastingName). A service that v0.5.0 merged is kept too; see
-// [Workload.MergedService].
+// apply. Later runs get the name without those parts (see lastingName). The same holds for a name that was stored before
+// the format of its tool was known (see generalName). A service that v0.5.0 merged is kept too; see [Workload.MergedService].
 func (ix *Index) KeptService(w *Workload) Service {
 	if merged, kept := ix.keptMergedService(w); kept {
 		return merged
 	}
-	return ix.keptRunService(w)
+	if kept := ix.keptRunService(w); kept != w.Service || !w.isLaunched() {
+		return kept
+	}
+
+	// A container gets its general name as a label, which may then lengthen the name of its service. Policies select the label.
+	general := serviceNamed(w.Namespace, generalName(w.Name, Owner{}, w.Labels))
+	isLabel := func(r *Remembered) bool { return r.Successor != "" && hasLabelValue(general.Name, r.Labels) }
+	if w.Service.Name == lastingName(w.Name, Owner{}, w.Labels) && slices.ContainsFunc(ix.registry.in(w.Namespace), isLabel) {
+		return general
+	}
+	return w.Service
 }
 
 // keptRunService returns the remembered service that is named after the workload's run, or else w.Service.
@@ -35,7 +47,34 @@ func (ix *Index) keptRunService(w *Workload) Service {
 			return former
 		}
 	}
+	return ix.keptLaunchService(w)
+}
+
+// keptLaunchService returns the remembered service that has the workload's general name, or else w.Service.
+func (ix *Index) keptLaunchService(w *Workload) Service {
+	if w.Labels[ServiceNameLabel] != "" || !w.isLaunched() {
+		return w.Service
+	}
+	for _, owner := range possibleOwners(w) {
+		former := serviceNamed(w.Namespace, generalName(w.Name, owner, w.Labels))
+		r := ix.registry.of(former)
+		wasKnown := r != nil && (len(r.Labels) > 0 || len(w.Labels) == 0) // see keptRunService
+		if former != w.Service && wasKnown && serviceNamed(w.Namespace, lastingName(w.Name, owner, w.Labels)) == w.Service {
+			return former
+		}
+	}
 	return w.Service
+}
+
+// findSuccessor relates a run that an earlier release stored as a service to the service of the later runs, so that rules
+// which are generated from its calls cover those too.
+func (r *Remembered) findSuccessor() {
+	if r.Successor != "" || r.Labels[ServiceNameLabel] != "" {
+		return
+	}
+	if job := (launch{pod: r.Name, labels: r.Labels, general: r.Name}).job(); job != r.Name {
+		r.Successor = job
+	}
 }
 
 // possibleOwners guesses the owner of a workload, which Workload does not record. The name of a custom controller is a

@@ -14,9 +14,10 @@ func (w *Workload) MergedService() (merged Service, ok bool) {
 		return Service{}, false
 	}
 
-	own := serviceNamed(w.Namespace, lastingName(w.Name, Owner{}, w.Labels))
+	own := serviceNamed(w.Namespace, generalName(w.Name, Owner{}, w.Labels))
 	merged = serviceNamed(w.Namespace, withoutGeneratedParts(nameOfRun(w.Name, Owner{}, withoutPlacement(w.Labels))))
-	derived := w.Service == own || w.Service == merged // and not taken from a configured label
+	current := serviceNamed(w.Namespace, lastingName(w.Name, Owner{}, w.Labels))
+	derived := w.Service == own || w.Service == current || w.Service == merged // and not taken from a configured label
 	return merged, derived && merged != own
 }
 
@@ -44,13 +45,13 @@ func (r *Remembered) hasController() bool {
 	return hasControllerLabels(l) || jobName(l) != ""
 }
 
-// restoreMergedLocked moves the workloads that were reported before the stored services into their merged services.
-func (ix *Index) restoreMergedLocked() {
+// restoreKeptLocked moves the workloads that were reported before the stored services into the services that they keep.
+func (ix *Index) restoreKeptLocked() {
 	for _, r := range ix.records {
 		if r.published == nil {
 			continue
 		}
-		if _, kept := ix.keptMergedService(r.published); kept {
+		if _, kept := ix.keptMergedService(r.published); kept || ix.keptLaunchService(r.published) != r.published.Service {
 			ix.publishLocked(r)
 			ix.changedLocked()
 		}

@@ -35,6 +35,9 @@ func (c *selectorSearch) nativeLabels() (Labels, bool) {
 	if !ok {
 		own, ok = c.byNamedVersion()
 	}
+	if c.facts[c.service].successor != "" && hasLabelValue(c.service.Name, own) { // the later runs have another value
+		return nil, false
+	}
 	if !ok || !c.facts[c.service].runs || c.hasDoubtfulName() {
 		return own, ok
 	}
@@ -68,7 +71,7 @@ func (c *selectorSearch) hasDoubtfulName() bool {
 	_, last := cutLastPart(c.service.Name)
 	facts := c.facts[c.service]
 	nameLasts := facts.controlled || facts.successor != "" || facts.keys[ServiceNameLabel]
-	return !nameLasts && mayBeRandom(last)
+	return !nameLasts && mayBeRandom(last) && !runnerService.MatchString(c.service.Name)
 }
 
 func mayBeRandom(part string) bool {

@@ -15,6 +15,7 @@ type registry struct {
 	spaces     map[string]map[string]*Remembered // by namespace and name; the values are immutable
 	owned      sync.Map                          // set of the services that have a controller
 	byTemplate map[uint64][]Service              // see [Index.Twins]
+	byStem     map[Service][]Service             // see [View.RunOf]
 	size       int
 	evictAt    int              // the size above which services are evicted
 	dirty      map[Service]bool // changed since the last call of Changed
@@ -26,6 +27,7 @@ func newRegistry() *registry {
 		dirty:      map[Service]bool{},
 		evictAt:    maxRemembered,
 		byTemplate: map[uint64][]Service{},
+		byStem:     map[Service][]Service{},
 	}
 }
 
@@ -66,7 +68,7 @@ func (m *registry) note(w sighting, now time.Time, living func() map[Service]boo
 		next.Resolvers = w.Resolvers
 	}
 	next.Successor = cmp.Or(w.successor, next.Successor)
-	if next.Successor != "" {
+	if next.Successor != "" && !w.isLaunched() {
 		if merged, ok := w.MergedService(); ok && merged.Name == next.Successor {
 			next.Successor = "" // v0.5.0 took the workload for a run
 		}
@@ -102,8 +104,10 @@ func (m *registry) put(r *Remembered, living func() map[Service]bool) {
 		m.size++
 	} else {
 		m.unindexTemplateLocked(old)
+		m.unindexStemLocked(old)
 	}
 	m.indexTemplateLocked(r)
+	m.indexStemLocked(r)
 	space[r.Name] = r
 	m.dirty[r.Service()] = true
 	if m.size > m.evictAt {

@@ -95,12 +95,13 @@ func (ix *Index) Redo(changed []Remembered, forgotten []Service) {
 func (ix *Index) Remember(list []Remembered) {
 	for i := range list {
 		if r := &list[i]; ix.registry.of(r.Service()) == nil {
+			r.findSuccessor()
 			ix.registry.put(r, func() map[Service]bool { return nil })
 		}
 	}
 	ix.mu.Lock()
 	defer ix.mu.Unlock()
-	ix.restoreMergedLocked()
+	ix.restoreKeptLocked()
 	if len(ix.services) > 0 { // rebuild the Services, because EmptyPort.Remembered depends on these labels
 		ix.pending.allServices = true
 		ix.changedLocked()
@@ -117,6 +118,7 @@ func (ix *Index) Hear(r Remembered) {
 	defer ix.mu.Unlock()
 	if known := ix.registry.of(r.Service()); known == nil {
 		r.Unmerged = true
+		r.findSuccessor()
 		ix.registry.put(&r, ix.living)
 	} else if r.Stateful {
 		next := *known

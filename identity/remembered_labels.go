@@ -82,6 +82,9 @@ func (r *Remembered) changeLabels(from Labels, added, varying []string) {
 	}
 }
 
+// varies is the placeholder of [Remembered.PortableLabels].
+const varies = "varies"
+
 // PortableLabels returns the labels for a format that has no field for Varying, such as a gossip message. Some varying
 // labels show by their key which kind of controller manages the service. They are included with a placeholder as the
 // value, which is safe because no selector uses their values.
@@ -90,7 +93,7 @@ func (r *Remembered) PortableLabels() Labels {
 	maps.Copy(out, r.Labels)
 	for _, key := range r.Varying {
 		if perWorkload[key] && (isControllerLabel(key) || key == "job-name") {
-			out[key] = "varies"
+			out[key] = varies
 		}
 	}
 	return out

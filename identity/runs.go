@@ -10,8 +10,8 @@ import (
 
 // Workflow engines, CI runners and serverless platforms create a pod or an owner for each run or revision. This file
 // removes the parts of a name that identify the run, so that all runs are one service. That needs evidence of a run: an
-// owner or a label. The name alone is none, because its number may be that of a customer. [Selectors.Doubt] reports the
-// names that may still identify a run.
+// owner or a label. The name alone is none, because its number may be that of a customer. [Selectors.Doubt] and
+// [View.RunOf] report the names that may still identify a run.
 
 var (
 	// generatedPart matches a part of a name that is a random suffix of Kubernetes, a timestamp or long counter, a hash, or
@@ -41,6 +41,13 @@ func isGenerated(part string) bool {
 
 // lastingName returns the name that a workload's service has in every run and revision, and on every node.
 func lastingName(pod string, owner Owner, l Labels) string {
+	name := generalName(pod, owner, l)
+	return cmp.Or(launch{pod, owner, l, name}.job(), name)
+}
+
+// generalName is like lastingName, but knows the formats of no particular tool. Earlier releases used it as the name of the
+// service.
+func generalName(pod string, owner Owner, l Labels) string {
 	name := nameOfRun(pod, owner, withoutPlacement(l))
 	if base := revisedName(name, l); base != "" {
 		return base
@@ -231,7 +238,7 @@ func jobName(l Labels) string { return cmp.Or(l["batch.kubernetes.io/job-name"],
 
 // isRun reports whether a workload is one run of its service, as the pod of a Job or of a workflow is.
 func (w *Workload) isRun() bool {
-	if jobName(w.Labels) != "" {
+	if jobName(w.Labels) != "" || w.isLaunched() {
 		return true
 	}
 	if hasControllerLabels(w.Labels) {
