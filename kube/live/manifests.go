@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/url"
+	"strings"
 
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -29,24 +30,45 @@ func (s *Source) NodePods(ctx context.Context, node string) (out []corev1.Pod, e
 
 // CronJobPods returns one example pod for each CronJob.
 func (s *Source) CronJobPods(ctx context.Context) (out []corev1.Pod, err error) {
-	err = s.listOnce(ctx, "/apis/batch/v1/cronjobs", "", func(decode func(any) error) error {
-		var job struct {
+	return s.examplePods(ctx, "CronJob", "/apis/batch/v1/cronjobs")
+}
+
+// TemplatePods returns one example pod for each Deployment, StatefulSet and CronJob of a namespace.
+func (s *Source) TemplatePods(ctx context.Context, namespace string) (out []corev1.Pod, _ error) {
+	for kind, group := range map[string]string{"Deployment": "apps", "StatefulSet": "apps", "CronJob": "batch"} {
+		pods, err := s.examplePods(ctx, kind, "/apis/"+group+"/v1/namespaces/"+url.PathEscape(namespace)+"/"+strings.ToLower(kind)+"s")
+		if err != nil {
+			return nil, err
+		}
+		out = append(out, pods...)
+	}
+	return out, nil
+}
+
+// examplePods lists controllers of one kind, and returns a pod from the template of each.
+func (s *Source) examplePods(ctx context.Context, kind, path string) (out []corev1.Pod, err error) {
+	err = s.listOnce(ctx, path, "", func(decode func(any) error) error {
+		var controller struct {
 			Metadata meta
 			Spec     struct {
+				Template    corev1.PodTemplateSpec
 				JobTemplate struct {
 					Spec struct{ Template corev1.PodTemplateSpec }
 				}
 			}
 		}
-		if err := decode(&job); err != nil {
+		if err := decode(&controller); err != nil {
 			return err
 		}
-		template := job.Spec.JobTemplate.Spec.Template
+		template := controller.Spec.Template
+		if kind == "CronJob" {
+			template = controller.Spec.JobTemplate.Spec.Template
+		}
 		metadata := metav1.ObjectMeta{
-			Namespace:       job.Metadata.Namespace,
-			Name:            job.Metadata.Name,
+			Namespace:       controller.Metadata.Namespace,
+			Name:            controller.Metadata.Name,
 			Labels:          template.Labels,
-			OwnerReferences: []metav1.OwnerReference{{Kind: "CronJob", Name: job.Metadata.Name}},
+			OwnerReferences: []metav1.OwnerReference{{Kind: kind, Name: controller.Metadata.Name}},
 		}
 		out = append(out, corev1.Pod{ObjectMeta: metadata, Spec: template.Spec})
 		return nil

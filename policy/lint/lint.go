@@ -30,6 +30,9 @@ type Options struct {
 	Unread   []string
 	Recorded []policy.Connection // connections that were observed; needs a view
 
+	// Templates stand for the workloads of controllers that may have no replicas. They count like past workloads.
+	Templates []*identity.Workload
+
 	// Keep, if set, selects the findings to return. They have no position yet, because that needs another parse of the policy.
 	Keep func(Finding) bool
 }
@@ -52,7 +55,7 @@ func Check(s *policy.Set, v *identity.View, o Options) []Finding {
 		l.load(p)
 	}
 	if v != nil {
-		l.past = v.Past(o.Now)
+		l.past = slices.Concat(v.Past(o.Now), o.Templates)
 	}
 	l.learnLabels()
 	l.learnDNS()

@@ -8,6 +8,7 @@ import (
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/reasons"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -126,7 +127,7 @@ func (l *linter) typo(p *policy.Policy, u use, known knownLabels) bool {
 	values, has := known.values[u.key]
 	if !has {
 		near := policy.Nearest(u.key, slices.Sorted(maps.Keys(known.values)))
-		if near == "" {
+		if near == "" || l.isPastLabel(u) {
 			return false
 		}
 		l.add(p, u.keyPath, checkTypo, "no workload has label %q, but %q is in use", u.key, near).
@@ -137,12 +138,23 @@ func (l *linter) typo(p *policy.Policy, u use, known knownLabels) bool {
 		return false
 	}
 	near := l.nearest(u, known)
-	if near == "" {
+	if near == "" || l.isPastLabel(u) {
 		return false
 	}
 	l.add(p, u.path, checkTypo, "no workload has label %s=%s; %s=%s is in use", u.key, u.value, u.key, near).
 		fix("write %s", near).replace(u.value, near)
 	return true
+}
+
+// isPastLabel reports whether a service that is not running has a label, or its namespace has.
+func (l *linter) isPastLabel(u use) bool {
+	return slices.ContainsFunc(l.past, func(w *identity.Workload) bool {
+		value, has := w.Label(u.key)
+		if strings.Contains(u.path, "namespaceSelector") {
+			value, has = w.NamespaceLabels[u.key]
+		}
+		return has && (u.value == "" || u.value == value)
+	})
 }
 
 // maxNear limits the total number of values that are searched for suggestions.

@@ -91,6 +91,7 @@ var collections = map[string]string{
 
 	"CronJob":       "/apis/batch/v1/cronjobs",
 	"DaemonSet":     "/apis/apps/v1/daemonsets",
+	"Deployment":    "/apis/apps/v1/deployments",
 	"EndpointSlice": "/apis/discovery.k8s.io/v1/endpointslices",
 	"Gateway":       "/apis/gateway.networking.k8s.io/v1/gateways",
 	"HTTPRoute":     "/apis/gateway.networking.k8s.io/v1/httproutes",

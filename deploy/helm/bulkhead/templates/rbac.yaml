@@ -23,6 +23,10 @@ rules:
 - apiGroups: [batch]
   resources: [cronjobs]
   verbs: [list]
+# Controllers without replicas, whose labels are no typo in a policy.
+- apiGroups: [apps]
+  resources: [deployments, statefulsets]
+  verbs: [list]
 # Services that the API server calls, for generated policies.
 - apiGroups: [admissionregistration.k8s.io]
   resources: [validatingwebhookconfigurations, mutatingwebhookconfigurations]

@@ -62,6 +62,7 @@ type API struct {
 
 	recorder  *live.Recorder // of Events at pods and this node
 	posted    postedEvents
+	templates templateCache
 	history   history
 	orphans   orphans
 	installed atomic.Pointer[time.Time] // see InstalledAt

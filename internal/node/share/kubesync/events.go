@@ -50,7 +50,7 @@ func (k *API) routineReport(ctx context.Context) {
 				k.writeVerdict(key)
 			}
 		}
-		k.lint()
+		k.lint(ctx)
 		k.posted.save(k.store)
 		k.source.CheckRights(ctx)
 	}

@@ -2,6 +2,7 @@ package kubesync
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"maps"
 	"math/rand/v2"
@@ -33,7 +34,7 @@ func (k *API) lintWithinLocked(wait time.Duration) {
 }
 
 // lint checks the policies of the API server for typos and writes an Event for each finding.
-func (k *API) lint() {
+func (k *API) lint(ctx context.Context) {
 	due := k.takeLintDue()
 	if !due {
 		return
@@ -52,7 +53,10 @@ func (k *API) lint() {
 		k.log.Error("policies of the Kubernetes API not checked", "err", err)
 		return
 	}
-	findings, events := findTypos(set, refs, k.index.View())
+	findings, events := findTypos(set, refs, k.index.View(), nil)
+	if templates := k.templatesFor(ctx, findings, set, refs); len(templates) > 0 {
+		findings, events = findTypos(set, refs, k.index.View(), templates)
+	}
 	k.mu.Lock()
 	reported := k.findingsReported
 	uids := maps.Clone(k.uids)
@@ -82,11 +86,11 @@ func (k *API) takeLintDue() bool {
 
 // findTypos returns the first finding of each policy, by objectKey. full has the complete texts. visible has the texts
 // for the users of the policy's namespace, which reveal nothing about other namespaces.
-func findTypos(set *policy.Set, refs map[string]store.PolicyRef, view *identity.View) (full, visible map[string]string) {
+func findTypos(set *policy.Set, refs map[string]store.PolicyRef, view *identity.View, templates []*identity.Workload) (full, visible map[string]string) {
 	full = map[string]string{}
 	visible = map[string]string{}
 	isTypo := func(f lint.Finding) bool { return slices.Contains(desired.TypoChecks, f.Check) }
-	for _, f := range lint.Check(set, view, lint.Options{Strict: true, Bound: 1, Keep: isTypo}) { // rules are not compared
+	for _, f := range lint.Check(set, view, lint.Options{Strict: true, Bound: 1, Templates: templates, Keep: isTypo}) { // rules are not compared
 		ref := refs[f.Policy]
 		key := policyKey(ref)
 		if full[key] != "" {
