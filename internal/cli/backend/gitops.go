@@ -1,7 +1,6 @@
 package backend
 
 import (
-	"bytes"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -9,75 +8,26 @@ import (
 	"strings"
 
 	jsonpatch "gopkg.in/evanphx/json-patch.v4"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"sigs.k8s.io/yaml"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 )
 
-// controllers are the tools that would revert a live edit, with the marks that they leave on an object.
-var controllers = []struct {
-	name     string
-	keys     []string // keys of the labels or annotations by which the tool tracks an object; their value names the application
-	managers []string // field managers
-}{
-	{
-		name:     "Argo CD",
-		keys:     []string{"argocd.argoproj.io/tracking-id", "argocd.argoproj.io/instance"},
-		managers: []string{"argocd-controller", "argocd-application-controller"},
-	},
-	{
-		name:     "Flux",
-		keys:     []string{"kustomize.toolkit.fluxcd.io/name", "helm.toolkit.fluxcd.io/name"},
-		managers: []string{"kustomize-controller"},
-	},
-	{
-		name:     "Helm",
-		keys:     []string{"meta.helm.sh/release-name"},
-		managers: []string{"helm"},
-	},
-}
-
 // managedBy returns the tool that would revert an edit or conflict with it, or "".
-//
-// Namespaces are special in two ways. A tool may have created one that is in no manifest, so being its field manager
-// does not mean that the tool would revert it. And Helm tracks a Namespace without reverting labels that others add. In
-// both cases, the tool is returned only if it has itself set a label or annotation that the edit changes.
 func managedBy(e edit) string {
-	o := e.before
-	if o == nil || isLiveLimit(e) {
+	if e.before == nil || isLiveLimit(e) {
 		return ""
 	}
 	for _, c := range controllers {
-		ownsEdit := slices.ContainsFunc(o.ManagedFields, func(f metav1.ManagedFieldsEntry) bool {
-			return slices.Contains(c.managers, f.Manager) && (o.Kind != "Namespace" || ownsChangedMode(f, e))
-		})
-		isHelmNamespace := c.name == "Helm" && o.Kind == "Namespace"
-		for _, key := range c.keys {
-			// The key is a label or an annotation. A tracking ID continues after the application's name and a colon.
-			application, _, _ := strings.Cut(o.Labels[key]+o.Annotations[key], ":")
-			if application != "" && (ownsEdit || !isHelmNamespace) {
-				return fmt.Sprintf("%s (%q)", c.name, application)
-			}
+		if !c.reverts(e) {
+			continue
 		}
-		if ownsEdit {
-			return c.name
+		if application := c.application(e.before); application != "" {
+			return fmt.Sprintf("%s (%q)", c.name, application)
 		}
+		return c.name
 	}
 	return ""
-}
-
-// ownsChangedMode reports whether a field manager has set a label or annotation that an edit changes.
-func ownsChangedMode(f metav1.ManagedFieldsEntry, e edit) bool {
-	changes := func(before, after map[string]string) bool {
-		for key, value := range before {
-			if after[key] != value && f.FieldsV1 != nil && bytes.Contains(f.FieldsV1.GetRawBytes(), []byte(`"f:`+key+`"`)) {
-				return true
-			}
-		}
-		return false
-	}
-	return changes(e.before.Labels, e.after.Labels) || changes(e.before.Annotations, e.after.Annotations)
 }
 
 // checkManaged returns an error with the edits as patches if another tool manages any of their objects.
@@ -97,6 +47,9 @@ func checkManaged(edits []edit) error {
 	refusal := api.Errorf(api.Conflict,
 		"%s is managed by %s, which would revert a live edit; nothing was changed; commit the patch to your repository%s",
 		edits[i].before, managedBy(edits[i]), retirementHint(edits[i].before))
+	if edits[i].isOfPolicy() {
+		refusal.Message += "; to change a single call now, use kubectl bulkhead allow or deny"
+	}
 	refusal.Patch = strings.Join(patches, "---\n")
 	return refusal
 }

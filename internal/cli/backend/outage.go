@@ -52,7 +52,7 @@ func (b *Cluster) withModeRemedy(ctx context.Context, p *plan, err error) error 
 	label := p.labels[i]
 	switch {
 	case refusal.Patch != "":
-		out.Message += "; to end an outage now, turn on the emergency switch: kubectl bulkhead mode --all learn"
+		out.Message += "; to end an outage now, " + strings.Join(b.waysOut(ctx, label), "; or ")
 	case refusal.Code == api.Denied:
 		if names := b.enforcingPolicies(ctx, label); len(names) > 0 {
 			out.Message += fmt.Sprintf("; to lower the mode that your own policies set for all pods that they select, "+
@@ -61,6 +61,16 @@ func (b *Cluster) withModeRemedy(ctx context.Context, p *plan, err error) error 
 		}
 	}
 	return &out
+}
+
+// waysOut lists the ways to end an outage if a controller would revert a label, from the narrowest to the widest.
+func (b *Cluster) waysOut(ctx context.Context, refused api.ModeLabel) []string {
+	ways := []string{"allow the blocked calls, which this lists with their commands: kubectl " + command.Alerts().In(refused.Namespace).String()}
+	ofService := api.ModeLabel{Namespace: refused.Namespace, Service: "SERVICE", Mode: refused.Mode}
+	if refused.Service == "" && b.ManagerOf(ctx, ofService) == "" {
+		ways = append(ways, "lower the mode of one service: kubectl "+command.Mode(refused.Namespace+"/SERVICE", refused.Mode).String())
+	}
+	return append(ways, "turn on the emergency switch: kubectl bulkhead mode --all learn")
 }
 
 // enforcingPolicies returns kubectl's names of the policies that carry enforce for the subject of a label.

@@ -74,6 +74,9 @@ func (b *Cluster) send(ctx context.Context, e edit, dryRun bool) (edit, error) {
 		Query:  url.Values{"fieldManager": {fieldManager}},
 		Body:   e.after,
 	}
+	if changesLimit(e) || e.isUpdate() && isTracked(e.before) {
+		r.Query.Set("fieldManager", limitManager)
+	}
 	if dryRun {
 		r.Query.Set("dryRun", metav1.DryRunAll)
 	}
@@ -88,9 +91,6 @@ func (b *Cluster) send(ctx context.Context, e edit, dryRun bool) (edit, error) {
 		patch, err := mergePatch(e.before, e.after)
 		if err != nil {
 			return e, err
-		}
-		if changesLimit(e) {
-			r.Query.Set("fieldManager", limitManager)
 		}
 		r.Patch = types.MergePatchType
 		r.Body = patch

@@ -1,0 +1,112 @@
+package backend
+
+import (
+	"bytes"
+	"encoding/json"
+	"maps"
+	"reflect"
+	"slices"
+	"strings"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+)
+
+// controller is a tool that reverts live edits, with the marks that it leaves on an object.
+type controller struct {
+	name     string
+	keys     []string // keys of the labels or annotations by which the tool tracks an object; their value names the application
+	managers []string // field managers
+
+	ignores  func(annotations map[string]string) bool // it is told not to update the object; may be nil
+	replaces func(annotations map[string]string) bool // it is told to overwrite the whole object; may be nil
+}
+
+var controllers = []controller{
+	{
+		name:     "Argo CD",
+		keys:     []string{"argocd.argoproj.io/tracking-id", "argocd.argoproj.io/instance"},
+		managers: []string{"argocd-controller", "argocd-application-controller"},
+		replaces: func(a map[string]string) bool {
+			return strings.Contains(a["argocd.argoproj.io/sync-options"], "Replace=true")
+		},
+	},
+	{
+		name:     "Flux",
+		keys:     []string{"kustomize.toolkit.fluxcd.io/name", "helm.toolkit.fluxcd.io/name"},
+		managers: []string{"kustomize-controller", "helm-controller"},
+		ignores: func(a map[string]string) bool {
+			apply := strings.ToLower(a["kustomize.toolkit.fluxcd.io/ssa"])
+			return a["kustomize.toolkit.fluxcd.io/reconcile"] == "disabled" || apply == "ignore" || apply == "ifnotpresent"
+		},
+	},
+	{
+		name:     "Helm",
+		keys:     []string{"meta.helm.sh/release-name"},
+		managers: []string{"helm"},
+	},
+}
+
+// application returns the name under which the tool tracks an object, or "".
+func (c *controller) application(o *object) string {
+	for _, key := range c.keys {
+		// The key is a label or an annotation. A tracking ID continues after the application's name and a colon.
+		if name, _, _ := strings.Cut(o.Labels[key]+o.Annotations[key], ":"); name != "" {
+			return name
+		}
+	}
+	return ""
+}
+
+// fields returns the tool's entries in the managed fields of an object.
+func (c *controller) fields(o *object) []metav1.ManagedFieldsEntry {
+	isOthers := func(f metav1.ManagedFieldsEntry) bool { return !slices.Contains(c.managers, f.Manager) }
+	return slices.DeleteFunc(slices.Clone(o.ManagedFields), isOthers)
+}
+
+// reverts reports whether the tool would revert an edit of an existing object. An edit that changes nothing stands for
+// one of the spec.
+//
+// The tool leaves the labels and annotations alone that are not in its manifest. A spec counts as a whole, because managed
+// fields omit its empty lists.
+func (c *controller) reverts(e edit) bool {
+	o := e.before
+	fields, isTracked := c.fields(o), c.application(o) != ""
+	switch {
+	case !isTracked && len(fields) == 0, c.ignores != nil && c.ignores(o.Annotations):
+		return false
+	case e.isOfPolicy() && !changesOnlyMetadata(e), c.replaces != nil && c.replaces(o.Annotations):
+		return true
+	case !slices.ContainsFunc(fields, func(f metav1.ManagedFieldsEntry) bool { return f.FieldsV1 != nil }):
+		// Without managed fields, any key may be in the manifest. Helm's marks stay on a Namespace that it has only adopted.
+		return e.isOfPolicy() || isTracked && c.name != "Helm"
+	}
+	return slices.ContainsFunc(fields, func(f metav1.ManagedFieldsEntry) bool { return ownsChangedKey(f, e) })
+}
+
+func changesOnlyMetadata(e edit) bool {
+	return e.isUpdate() && reflect.DeepEqual(e.before.Spec, e.after.Spec) && !sameContent(e.before, e.after)
+}
+
+// ownsChangedKey reports whether the manifest of a field manager has a label or annotation that an edit changes.
+func ownsChangedKey(f metav1.ManagedFieldsEntry, e edit) bool {
+	owns := func(key string) bool {
+		return f.FieldsV1 != nil && bytes.Contains(f.FieldsV1.GetRawBytes(), []byte(`"f:`+key+`"`))
+	}
+
+	// A client-side apply records the manifest, which still has the keys that another client has overwritten since.
+	var recorded object
+	if owns(lastApplied) {
+		_ = json.Unmarshal([]byte(e.before.Annotations[lastApplied]), &recorded) // without it, the managed fields decide
+	}
+
+	changes := func(before, after, manifest map[string]string) bool {
+		keys := slices.AppendSeq(slices.Collect(maps.Keys(before)), maps.Keys(after))
+		return slices.ContainsFunc(keys, func(key string) bool { return before[key] != after[key] && (owns(key) || manifest[key] != "") })
+	}
+	return changes(e.before.Labels, e.after.Labels, recorded.Labels) || changes(e.before.Annotations, e.after.Annotations, recorded.Annotations)
+}
+
+// isTracked reports whether any tool applies an object.
+func isTracked(o *object) bool {
+	return slices.ContainsFunc(controllers, func(c controller) bool { return c.application(o) != "" || len(c.fields(o)) > 0 })
+}
