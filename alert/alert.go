@@ -74,6 +74,7 @@ type Party struct {
 	Name     string     `json:"name,omitempty"`     // first DNS name that the client resolved to this address
 
 	DisplayName string `json:"displayName,omitempty"` // "project/name", if text for people uses that instead of service
+	RunOf       string `json:"runOf,omitempty"`       // the job of which the client may be a single run, by its name
 
 	Process *flow.Process `json:"process,omitempty"` // first client process that opened a connection: command without arguments, pid, user and image
 }

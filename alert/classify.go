@@ -24,6 +24,7 @@ type Case struct {
 	ServerMode policy.Mode      // mode of the server's service
 	Known      bool             // the edge is in every locked baseline that applies; see flow.Baseline.Knows
 	Baseline   identity.Service // if Known is false, the service whose baseline lacks the edge
+	RunOf      string           // the job of which the client may be a single run
 
 	Answer     bool          // the datagram is a late reply to a request of its receiver
 	Elsewhere  bool          // the reply comes from a port or address that received no request

@@ -88,6 +88,7 @@ func connection(c *Case) (Alert, flow.Key) {
 		repeat:   c.Repeat,
 	}
 	a.Client.Process = c.Process
+	a.Client.RunOf = c.RunOf
 	if v := versionOf(c.Client.Workload); v != "" {
 		a.Details = &Details{Version: v}
 	}

@@ -4,7 +4,9 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 
+	"github.com/bulkhead-firewall/bulkhead/internal/directory"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -118,6 +120,9 @@ func (a *Alert) currentCommands() (out []string) {
 // currentAdvice returns the advice for delivery. It begins with the change that denied the connections, if there is one.
 func (a *Alert) currentAdvice() string {
 	advice := a.currentRemedy().format(a.ID, a.Subjects())
+	if job := a.Client.RunOf; job != "" && !strings.Contains(advice, directory.RunAdvice(job)) { // a decoded alert has it
+		advice = directory.RunWarning("the client", job) + "; " + advice
+	}
 	affected, change := a.Details.latestChange()
 	if affected == 0 {
 		return advice

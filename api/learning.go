@@ -35,6 +35,8 @@ type ServiceLearning struct {
 	Unsettled []string `json:"unsettled,omitempty"`
 
 	EnoughTraffic bool `json:"enoughTraffic,omitempty"` // it has enough traffic, even if it is not ready for another reason
+
+	RunOf string `json:"runOf,omitempty"` // the job of which it is, or by its name may be, a single run
 }
 
 // Learning returns the progress of learning.

@@ -16,6 +16,7 @@ import (
 var questionKinds = []func(*suggester, identity.Service) []question{
 	(*suggester).askPublished,
 	(*suggester).askShared,
+	(*suggester).askRuns,
 	(*suggester).askScraper,
 	(*suggester).askProxy,
 	(*suggester).askHosts,

@@ -1,11 +1,13 @@
 package flow
 
 import (
+	"cmp"
 	"fmt"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/directory"
 )
 
 // selector has the label selectors of one service.
@@ -14,6 +16,7 @@ type selector struct {
 	exact  bool                 // plain matches no other service
 	native metav1.LabelSelector // see [identity.Selectors.Native]
 	doubt  string               // see [identity.Selectors.Doubt]
+	job    string               // see [directory.GuessedJob]
 }
 
 // selectors caches label selectors, because every edge needs those of both ends.
@@ -37,7 +40,8 @@ func (s *suggester) selectorsOf(svc identity.Service) selector {
 		x := s.selectorsIn(svc.Namespace)
 		sel.plain, sel.exact = x.Of(svc)
 		sel.native = x.Native(svc)
-		sel.doubt = x.Doubt(svc)
+		sel.job = directory.GuessedJob(s.view, svc)
+		sel.doubt = cmp.Or(x.Doubt(svc), runDoubt(sel.job))
 		s.own[svc] = sel
 	}
 	return sel

@@ -179,6 +179,9 @@ func (b *Builder) Decide(calls ...permit.Call) bool {
 	}
 	for _, c := range calls {
 		b.offerTCP(c)
+		if note := directory.RunNote(b.Writer.View, c.Client.Workload); note != "" {
+			b.Notef("%s", note)
+		}
 	}
 	return true
 }

@@ -24,7 +24,11 @@ var (
 // Assess returns the stage, the blockers and the next action of each selected service. It does no I/O.
 func Assess(f *Facts, o *Options) *Report {
 	r := NewReport()
-	for _, m := range f.selected(o) {
+	selected, endedRuns := f.withoutEndedRuns(f.selected(o), o)
+	for _, note := range endedRuns {
+		r.Notef("%s", note)
+	}
+	for _, m := range selected {
 		if f.hostNetwork(m.Service) {
 			r.Notef("%s uses the host's network, where no policy applies", f.Words.Name(m.Service))
 			continue

@@ -6,6 +6,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/alert"
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/directory"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -97,6 +98,9 @@ func (ob *Observer) caseOf(e *Event, findings Findings) alert.Case {
 	if c.Record.Stopped() || !c.Known {
 		c.Worked = ob.worked(&c)
 		c.Answered = e.answered()
+		if w := e.Client.Workload; w != nil {
+			c.RunOf = directory.GuessedJob(e.view, w.Service)
+		}
 	}
 	return c
 }

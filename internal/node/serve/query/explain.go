@@ -92,6 +92,9 @@ func (q *Service) Explain(ctx context.Context, r api.ExplainRequest) (api.Explan
 	x.Notes = append(x.Notes, otherFamilyNotes(r, c, verdict, state.Outcome)...)
 	x.Notes = append(x.Notes, resolutionNotes(view, words, r, c)...)
 	x.Notes = append(x.Notes, exposure.PlacementNotes(state, c)...)
+	if note := directory.RunNote(view, c.Client.Workload); note != "" {
+		x.Notes = append(x.Notes, note)
+	}
 	c, probes := q.atProbe(ctx, state, c)
 	c, limits := exposure.OnTheWire(view, state.Policies.Set, c)
 	x.Notes = slices.Concat(x.Notes, probes, limits)

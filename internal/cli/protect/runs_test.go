@@ -1,0 +1,75 @@
+package protect_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/nodetest"
+	"github.com/bulkhead-firewall/bulkhead/internal/testkit/wait"
+)
+
+const (
+	runsQuestion = "runs:shop/db:TCP/5432"
+	runsLabel    = identity.ServiceNameLabel + "=job-test"
+)
+
+// startRun starts a workload that only its name identifies, and returns its call of the database.
+func (s *scene) startRun(service string, labels identity.Labels) call {
+	s.start(service, func(w *identity.Workload) { w.Labels = labels })
+	return call{service, "shop/db", 5432}
+}
+
+func newShopWithRuns(t *testing.T) *scene {
+	s := newShop(t)
+	for _, service := range []string{"shop/job-17-test", "shop/job-18-test"} {
+		s.dial(s.startRun(service, nil))
+		s.Index.Withdraw(service, identity.SourceCNI)
+	}
+	return s
+}
+
+func TestRunsByNameNeedAnAnswer(t *testing.T) {
+	s := newShopWithRuns(t)
+	s.protect("", "--yes", runsQuestion, runsLabel, "!"+finished)
+	s.protect("", "--yes --answer "+runsQuestion+"=label", "applied")
+	s.protect("", "--yes", "ended runs", "2 of 2 services are enforced", finished)
+
+	s.expect(true, apiCall, s.startRun("shop/job-test", identity.Labels{identity.ServiceNameLabel: "job-test"}))
+	s.expect(false, s.startRun("shop/job-19-test", nil))
+}
+
+func TestOutputsAboutARunNameTheLabel(t *testing.T) {
+	s := newShopWithRuns(t)
+	s.protect("", "--yes --answer "+runsQuestion+"=observed")
+	s.protect("", "--yes", finished)
+	nodetest.Run(t, s.Alerting.Run)
+	next := s.startRun("shop/job-19-test", nil)
+	if s.dial(next) {
+		t.Fatal("the next run passed, want a denial")
+	}
+
+	x, err := s.Query.Explain(t.Context(), api.ExplainRequest{Client: next.client, Server: next.server, Protocol: "TCP", Port: next.port})
+	s.check(err)
+	outputs := map[string]string{"explain": strings.Join(x.Notes, "\n")}
+	for _, line := range []string{"review", "policy generate", "allow shop/job-19-test shop/db 5432 --dry-run"} {
+		outputs[line], err = s.execute("", strings.Fields(line))
+		s.check(err)
+	}
+	for name, out := range outputs {
+		if !strings.Contains(out, runsLabel) {
+			t.Errorf("%s: want %s in:\n%s", name, runsLabel, out)
+		}
+	}
+
+	wait.For(t, "the advice of the alert", func() error {
+		s.clock.Add(1) // an alert waits for further events
+		alerts, err := s.client.Alerts(t.Context(), "denied", 0)
+		if text := fmt.Sprintf("%s", alerts); strings.Count(text, runsLabel) != 1 {
+			return fmt.Errorf("got %s, %v", text, err)
+		}
+		return nil
+	})
+}
