@@ -46,6 +46,8 @@ type HeldEdge struct {
 	// Futile is set for a denial that no rule would turn into a connection: nothing listens on the port, or the
 	// address belonged to a pod that has ended.
 	Futile bool `json:"futile,omitempty"`
+	// Drafted is set if files that are not applied yet reverse the decision.
+	Drafted bool `json:"drafted,omitempty"`
 	// Pool is set if one decision covers a range of ports, from which the server picks one for each transfer.
 	Pool *PortPool `json:"pool,omitempty"`
 }
@@ -76,7 +78,7 @@ type Probe struct {
 }
 
 // DecisionDraft, as the decision of a [ReviewRequest], reports that files allow its Edges, which the active policies deny.
-// Those that a review has refused after an acceptance are accepted again once the files are applied.
+// Those that were refused are accepted again once the files are applied.
 const DecisionDraft = "draft"
 
 // ReviewRequest accepts or refuses one held edge. If Server is empty, it applies to all held edges of the service in Client.

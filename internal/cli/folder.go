@@ -95,58 +95,94 @@ func (env *Env) FinishFolder(dir string) error {
 	return err
 }
 
-// CheckFolder reports whether applying a folder would revert changes that were made to the active policies. It offers to
+// CheckFolder lists the live changes that a folder lacks, and reports whether applying it would revert some. It offers to
 // take them over. Only the user knows whether a file is behind or ahead, so --yes does not accept that offer.
 // Commands call it before they write. It does nothing if dir is empty.
 func (env *Env) CheckFolder(ctx context.Context, dir string, mayAsk bool) (stale bool, err error) {
-	return env.compareFolder(ctx, dir, func() bool { return mayAsk && env.Confirm("this adds them to the files") == nil })
+	missing, err := env.compareFolder(ctx, dir)
+	if err != nil || missing.isEmpty() {
+		return false, err
+	}
+	if mayAsk && env.Confirm("this adds them to the files") == nil {
+		return false, env.addToFolder(dir, missing)
+	}
+	remedy := command.Protect().In(env.Namespace()).Out(dir).Flag("--take-over")
+	env.Warn("%s", env.Suggest("unless you removed them on purpose, run: "+remedy.String()))
+	return len(missing.added)+len(missing.removed) > 0, nil
 }
 
 // TakeOver accepts the offer of [Env.CheckFolder].
 func (env *Env) TakeOver(ctx context.Context, dir string) error {
-	_, err := env.compareFolder(ctx, dir, func() bool { return true })
-	return err
+	missing, err := env.compareFolder(ctx, dir)
+	if err != nil {
+		return err
+	}
+	if missing.isEmpty() {
+		fmt.Fprintf(env.Err, "%s lacks no live change\n", quote.Text(dir))
+		return nil
+	}
+	return env.addToFolder(dir, missing)
 }
 
-func (env *Env) compareFolder(ctx context.Context, dir string, takeOver func() bool) (stale bool, err error) {
-	read, err := env.Folder(dir)
-	if err != nil || read == nil || len(read.Files) == 0 {
-		return false, err
-	}
-	active, err := env.RawClient().Policies(ctx)
-	if err != nil {
-		return false, err
-	}
-	edits, err := folder.Lacking(dir, read, active, time.Now())
-	if err != nil || len(edits) == 0 {
-		return false, err
-	}
+// liveChanges are the edits that give a folder what only the active policies have.
+type liveChanges struct {
+	added    []api.PolicyText // parts that the folder's policies have gained
+	removed  []api.PolicyText // rules that they have lost
+	separate []api.PolicyText // new policies, which applying the folder leaves alone
+}
 
-	// A rule may only have moved or been rewritten. If the effect cannot be computed, the difference is reported.
-	if env.Backend != nil {
+func (c liveChanges) isEmpty() bool { return len(c.added)+len(c.removed)+len(c.separate) == 0 }
+
+// compareFolder finds and prints the live changes that a folder lacks.
+func (env *Env) compareFolder(ctx context.Context, dir string) (c liveChanges, err error) {
+	read, err := env.Folder(dir)
+	if err != nil || read == nil {
+		return c, err
+	}
+	if env.Backend != nil && len(read.Files) > 0 {
 		env.Backend.AllowOtherNamespaces()
 	}
-	p, err := env.RawClient().Preview(ctx, api.ApplyRequest{Files: read.Files})
-	if err == nil && p.Effect != nil && len(p.Effect.Changes)+len(p.Modes) == 0 {
-		return false, nil
+	active, err := env.RawClient().Policies(ctx)
+	if err != nil && len(read.Files) == 0 { // the command may not need a daemon
+		return c, nil
+	} else if err != nil {
+		return c, err
 	}
 
-	env.Warn("%s lacks these parts of the active policies, so applying it would remove them:", dir)
-	for _, e := range edits {
-		folder.PrintDiff(env.Err, policy.Key(e.PolicyName).String(), []byte(e.Before), []byte(e.After))
+	if c.added, err = folder.Lacking(dir, read, active, time.Now()); err != nil {
+		return c, err
 	}
-	env.PrintEffect(env.Err, p.Effect)
+	if c.removed, err = env.liveDenials(ctx, read, active); err != nil {
+		return c, err
+	}
+	if c.separate, err = env.livePolicies(ctx, dir, read, active, env.belongsInFolder); err != nil {
+		return c, err
+	}
 
-	if !takeOver() {
-		remedy := command.Protect().In(env.Namespace()).Out(dir).Flag("--take-over")
-		env.Warn("%s", env.Suggest("unless you removed them on purpose, run: "+remedy.String()))
-		return true, nil
+	if edits := slices.Concat(c.added, c.removed); len(edits) > 0 {
+		// A rule may only have moved or been rewritten. If the effect cannot be computed, the difference is reported.
+		p, err := env.RawClient().Preview(ctx, api.ApplyRequest{Files: read.Files})
+		if err == nil && p.Effect != nil && len(p.Effect.Changes)+len(p.Modes) == 0 {
+			c.added, c.removed = nil, nil
+		} else {
+			env.Warn("%s lacks these parts of the active policies, so applying it would revert them:", dir)
+			env.printEdits(edits)
+			env.PrintEffect(env.Err, p.Effect)
+		}
 	}
-	paths, err := folder.Write(dir, edits)
+	if len(c.separate) > 0 {
+		env.Warn("%s lacks these policies, which live commands have added:", dir)
+		env.printEdits(c.separate)
+	}
+	return c, nil
+}
+
+func (env *Env) addToFolder(dir string, c liveChanges) error {
+	paths, err := folder.Write(dir, slices.Concat(c.added, c.removed, c.separate))
 	for _, path := range paths {
 		fmt.Fprintf(env.Err, "wrote  %s\n", quote.Text(path))
 	}
-	return false, err
+	return err
 }
 
 // UnappliedEdits returns the policies of a folder, within the namespace of the command, whose edits are not active yet.

@@ -57,6 +57,11 @@ func (a *app) decide(cmd *cobra.Command, d *decision) error {
 	if d.intent.Deny && len(p.Edits) > 0 {
 		a.findBreaks(cmd.Context(), &o)
 	}
+	live, err := a.LiveDecisions(cmd.Context(), d.out, d.intent, p.Edits)
+	if err != nil {
+		return err
+	}
+	o.Edits = append(o.Edits, live...)
 	if a.PrintsText() {
 		if err := a.Print(nil, func() { a.printPatch(o, d) }); err != nil {
 			return err

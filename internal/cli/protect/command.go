@@ -105,13 +105,13 @@ func (v *flags) register(cmd *cobra.Command) {
 	f.BoolVar(&v.prune, "prune", false, "only remove the permissions that you denied, that are unused, or that name missing namespaces")
 	f.DurationVar(&v.Idle, "idle", exposure.DefaultIdle, "count a permission as unused after this long")
 	f.BoolVar(&v.DryRun, "dry-run", false, "only print the plan; ask nothing and change nothing")
-	f.BoolVar(&v.takeOver, "take-over", false, "only add to the files of --out the rules that their policies gained live")
+	f.BoolVar(&v.takeOver, "take-over", false, "only bring the changes of live commands, such as allow and deny, into the files of --out")
 	f.DurationVar(&v.Trial, "trial", 0, "let the named services make new calls for this long (1s to 168h)")
 	f.BoolVar(&v.Yes, "yes", false, "take the steps without confirmation")
 	cli.Complete(cmd, "accept", rollout.Risks...)
 }
 
-// runTakeOver adds to the files of --out the rules that their policies have gained live.
+// runTakeOver brings the changes of live commands into the files of --out.
 func (v *flags) runTakeOver(cmd *cobra.Command, env *cli.Env, names []string) error {
 	if v.Out == "" || len(names) > 0 || v.routes || v.prune || v.closeNode || v.Close || v.Trial > 0 {
 		return cli.Usage(cmd, "--take-over needs --out, and takes no services or other steps")

@@ -19,8 +19,9 @@ import (
 func (r *Run) planNarrowing(ctx context.Context, list []*wideness) (plan Plan, err error) {
 	groups := dependent(list)
 	intents := make([]api.Rework, len(groups))
-	for i, group := range groups {
-		if intents[i], err = r.narrowing(ctx, group); err != nil {
+	for i := range groups {
+		groups[i] = r.withinFolder(ctx, &plan, groups[i])
+		if intents[i], err = r.narrowing(ctx, groups[i]); err != nil {
 			return plan, err
 		}
 	}
@@ -54,6 +55,30 @@ func (r *Run) planNarrowing(ctx context.Context, list []*wideness) (plan Plan, e
 	step.SetChange(c)
 	plan.Steps = append(plan.Steps, step)
 	return plan, nil
+}
+
+// withinFolder removes the policies that are not in the output directory from a group that also has an open direction. A new
+// policy can isolate that direction, although only their owner can narrow those policies.
+func (r *Run) withinFolder(ctx context.Context, plan *Plan, group []*wideness) (out []*wideness) {
+	if r.Opts.Out == "" || !slices.ContainsFunc(group, func(w *wideness) bool { return len(w.open) > 0 }) {
+		return group
+	}
+	for _, w := range group {
+		own := *w
+		own.policies = nil
+		for _, x := range w.policies {
+			if key := policy.Key(x.PolicyName); r.editable(ctx, key) {
+				own.policies = append(own.policies, x)
+			} else {
+				plan.Waitf(w.ID, "the answer to %s does not narrow %s, which is not in the folder; change it where it is defined, or answer keep",
+					r.Facts.question(w.ID), key)
+			}
+		}
+		if len(own.policies)+len(own.open) > 0 {
+			out = append(out, &own)
+		}
+	}
+	return out
 }
 
 // dependent groups the questions that have a service in common. Each group is tried and promoted by itself.

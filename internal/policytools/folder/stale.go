@@ -3,6 +3,7 @@ package folder
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
@@ -45,6 +46,41 @@ func Lacking(dir string, folder *api.Folder, list []api.Policy, now time.Time) (
 	return edits, nil
 }
 
+// Ahead returns a function that reports whether the files may have a rule for a service that the active policies lack. It
+// is nil if they have no such rule.
+func Ahead(folder *api.Folder, list []api.Policy, now time.Time) (func(service string) bool, error) {
+	parsed, err := patch.ParseFolder(folder)
+	if err != nil {
+		return nil, err
+	}
+	active := byKey(list)
+
+	services, namespaces := map[string]bool{}, map[string]bool{}
+	for _, file := range parsed.Policies {
+		row := active[file.Key()]
+		switch live, _ := policytext.Parse(row.YAML); {
+		case file.Shadow:
+		case live == nil && policytext.IsSeparate(&file): // it is deleted with its last rule
+			namespaces[file.Namespace] = true
+		case live != nil && len(lacking(&file, now, live).rules) > 0:
+			for _, service := range servicesOf(row) {
+				services[service] = true
+			}
+		}
+	}
+	if len(services)+len(namespaces) == 0 {
+		return nil, nil
+	}
+	return func(service string) bool {
+		namespace, _, _ := strings.Cut(service, "/")
+		return services[service] || namespaces[namespace]
+	}, nil
+}
+
+func isExpired(r policy.Rule, now time.Time) bool {
+	return !r.Expires.IsZero() && !r.Expires.After(now)
+}
+
 // parts are some of the rules of a policy, its mode, and allowNode: false.
 type parts struct {
 	rules  map[policy.Direction][]policy.Rule
@@ -67,7 +103,7 @@ func (p parts) size() (n int) {
 
 // lacking returns the parts of a policy that none of its other versions has. Expired rules and a lower mode do not count.
 func lacking(p *policy.Policy, now time.Time, versions ...*policy.Policy) parts {
-	expired := func(r policy.Rule) bool { return !r.Expires.IsZero() && !r.Expires.After(now) }
+	expired := func(r policy.Rule) bool { return isExpired(r, now) }
 	out := parts{rules: map[policy.Direction][]policy.Rule{}}
 	for _, d := range []policy.Direction{policy.Ingress, policy.Egress} {
 		var known []policy.Rule

@@ -275,13 +275,13 @@ func (ob *Observer) storeDecisions() error {
 	return nil
 }
 
-// draftAcceptance notes on retracted edges that files allow them again, so that their new rules are not withdrawn.
+// draftAcceptance notes on refused edges that files allow them again, so that their new rules are not taken out of the files.
 func (ob *Observer) draftAcceptance(ctx context.Context, names []api.Connection) error {
 	draft := ob.decision(ctx, true, 0)
 	draft.Change = changeOfFiles
 	noted := false
 	for _, e := range ob.Evidence(ctx).named(names, false) {
-		if patch.Retracted(&e) {
+		if e.Refused() {
 			e.Decision.Unapplied = &draft
 			noted = ob.recordDecision(e.Key, e.Decision) || noted
 		}

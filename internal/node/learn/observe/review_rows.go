@@ -7,6 +7,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/directory"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/apirow"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/impact"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/resolve"
@@ -62,6 +63,9 @@ func (ob *Observer) reviewRow(ev *Evidence, e *flow.Edge) api.HeldEdge {
 	if decided {
 		row.By = e.Decision.By
 		row.Decided = &e.Decision.At
+		row.Drafted = e.Decision.Unapplied != nil && e.Decision.Unapplied.Accepted != e.Decision.Accepted
+	} else if job := directory.GuessedJob(ev.View, e.Client.Service); job != "" && row.State != "" {
+		row.Reason += "; " + directory.RunWarning("the client", job)
 	}
 	return row
 }

@@ -1,0 +1,89 @@
+package folder
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/patch"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
+	"github.com/bulkhead-firewall/bulkhead/internal/rules/policytext"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// LivePolicy is a separate policy that a live command has added, and that a folder lacks.
+type LivePolicy struct {
+	api.PolicyText          // the edit that adds it to the folder under the same name, so that a controller adopts it
+	Services       []string // that it selects
+	// Related is set if a policy of the folder selects one of these services too, or is in the same Kubernetes namespace.
+	Related bool
+}
+
+// LivePolicies returns the separate policies that are active and not in a folder. It omits those that a node reads from a
+// file, those whose rules all expire, and those that commands have removed from the folder.
+func LivePolicies(dir string, folder *api.Folder, list []api.Policy, now time.Time) (out []LivePolicy, err error) {
+	parsed, err := patch.ParseFolder(folder)
+	if err != nil {
+		return nil, err
+	}
+	active := byKey(list)
+	removed, _ := readRemovals(dir, active)
+
+	inFolder, services, namespaces := map[policy.Key]bool{}, map[string]bool{}, map[string]bool{}
+	for _, file := range parsed.Policies {
+		inFolder[file.Key()] = true
+		namespaces[file.Namespace] = true
+		for _, service := range servicesOf(active[file.Key()]) {
+			services[service] = true
+		}
+	}
+
+	for _, row := range list {
+		key := policy.Key{Kind: row.Kind, Namespace: row.Namespace, Name: row.Name}
+		_, wasRemoved := removed[key]
+		isStored := row.Source == state.SourceAPI || row.Source == state.SourceKubernetes
+		if inFolder[key] || wasRemoved || !isStored || row.Mode != policy.ModeEnforce || row.Trial != "" {
+			continue
+		}
+		text, err := adoptable(row.YAML, now)
+		if err != nil {
+			return nil, fmt.Errorf("%s: %w", key, err)
+		}
+		if text == "" {
+			continue
+		}
+
+		p := LivePolicy{PolicyText: api.PolicyText{PolicyName: api.PolicyName(key), After: text}, Services: servicesOf(row)}
+		p.Related = row.Source == state.SourceKubernetes && namespaces[key.Namespace] ||
+			slices.ContainsFunc(p.Services, func(service string) bool { return services[service] })
+		out = append(out, p)
+	}
+	return out, nil
+}
+
+func servicesOf(p api.Policy) []string { return slices.Concat(p.Selects, p.Stopped) }
+
+// adoptable returns the file for an active policy, without the metadata of other tools. It is empty unless the policy is a
+// separate one with a lasting effect.
+func adoptable(text string, now time.Time) (string, error) {
+	if !strings.Contains(text, policytext.SeparateAnnotation) {
+		return "", nil // saves parsing it
+	}
+	p, _ := policytext.Parse(text) // an invalid policy has nothing worth keeping
+	if !policytext.IsSeparate(p) {
+		return "", nil
+	}
+
+	lasting := *p
+	for _, d := range []policy.Direction{policy.Ingress, policy.Egress} {
+		policytext.SetRules(&lasting, d, policytext.Without(p.Rules(d), func(r policy.Rule) bool { return !r.Expires.IsZero() }))
+		policytext.SetRules(p, d, policytext.Without(p.Rules(d), func(r policy.Rule) bool { return isExpired(r, now) }))
+	}
+	if policytext.Pointless(&lasting) {
+		return "", nil
+	}
+	p.Labels, p.Annotations = nil, policytext.Settings(p)
+	return policytext.Rewrite("", *p)
+}
