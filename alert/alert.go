@@ -76,7 +76,7 @@ type Party struct {
 	DisplayName string `json:"displayName,omitempty"` // "project/name", if text for people uses that instead of service
 	RunOf       string `json:"runOf,omitempty"`       // the job of which the client may be a single run, by its name
 
-	Process *flow.Process `json:"process,omitempty"` // first client process that opened a connection: command without arguments, pid, user and image
+	Process *flow.Process `json:"process,omitempty"` // first client process that opened a connection: command without arguments, pid, user, image and notInImage
 }
 
 // Alert reports suspicious events of one client. It is delivered as one line of JSON.
@@ -139,7 +139,7 @@ type Details struct {
 	Episode   string     `json:"episode,omitempty"`   // the connection that began it, after earlier alerts of the client had gone quiet; emergency, invalid-config, daemon-down: the occurrence of that state
 	Scan      string     `json:"scan,omitempty"`      // ID of the possible scan that it is part of; set if it began with a port where nothing listens
 	Sweep     bool       `json:"sweep,omitempty"`     // port-scan: many of the ports listen, and policy denies them
-	Changes   []string   `json:"changes,omitempty"`   // tamper: the changes that can be allowed for the service
+	Changes   []string   `json:"changes,omitempty"`   // the changes of its network or programs that can be allowed for the service
 	Responses []Response `json:"responses,omitempty"` // automatic responses
 	Commands  []string   `json:"commands,omitempty"`  // those of the advice that allow, deny or show the alert
 

@@ -71,7 +71,8 @@ type Judge struct {
 // Judge returns the alert for a case, or nil. In order of precedence, these raise one:
 //   - a frame that the guard dropped;
 //   - a connection that policy denies, even if mode alert let it through;
-//   - a new connection that a locked baseline lacks, unless a policy allows it or the other end denies it;
+//   - a new connection that a locked baseline lacks, unless the other end denies it, or a policy allows it and its
+//     program is the image's;
 //   - a new outside host of a service that rarely calls one.
 //
 // Attempts at many closed or denied ports become a port-scan alert instead.
@@ -103,7 +104,7 @@ func (j *Judge) Judge(c Case) *Alert {
 		return nil
 	case c.Outcome() != policy.Allow:
 		return nil // the end that denies the connection reports it
-	case !c.Known && !c.allowed():
+	case !c.Known && (!c.allowed() || isForeign(c.Process)):
 		return j.attemptLocked(&c, j.finish(newEdge(&c)))
 	case c.NodeCall:
 		return j.finish(nodeCall(&c))

@@ -133,6 +133,7 @@ func (f *Folder) identifyLocked(a Alert, now time.Time) Alert {
 	if a.Details == nil {
 		a.Details = &Details{}
 	}
+	a = a.withProgram()
 	if cause := f.causeLocked(&a); cause != "" {
 		a = a.clone()
 		a.Details.Cause = cause

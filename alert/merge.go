@@ -44,10 +44,11 @@ func (a *Alert) mergeEvent(o *Alert) {
 }
 
 // preferRunning returns first, unless first is unknown or had exited before it was looked up. In that case it returns
-// second, if there is one.
+// second, if there is one. A program that was not in the image precedes all others.
 func preferRunning(first, second *flow.Process) *flow.Process {
 	running := first != nil && first.Command != ""
-	if running || second == nil {
+	isWorse := isForeign(second) && !isForeign(first)
+	if running && !isWorse || second == nil {
 		return first
 	}
 	return second

@@ -39,6 +39,7 @@ func (a Alert) forDelivery() Alert {
 	a.Details.Commands = a.currentCommands()
 	a.Advice = a.currentAdvice()
 	a.Title = TitleOf(&a)
+	a.explainProgram()
 	return a
 }
 

@@ -3,6 +3,8 @@ package alert
 import (
 	"fmt"
 	"slices"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/text/program"
 )
 
 // Subjects lists the parts of an alert that "bulkhead alerts allow" can still allow: connections ("shop/db:TCP/5432"),
@@ -83,4 +85,9 @@ func (f Frame) subject() string {
 	return "source:" + f.Source.String()
 }
 
-func changeSubject(change string) string { return "change:" + hashOf(change, 6) }
+func changeSubject(change string) string {
+	if change == program.Usual {
+		return programsSubject
+	}
+	return "change:" + hashOf(change, 6)
+}

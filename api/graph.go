@@ -120,4 +120,6 @@ type Process struct {
 	Image   string `json:"image,omitempty"`
 
 	Container string `json:"container,omitempty"` // its name, if it is in the node's network
+
+	NotInImage string `json:"notInImage,omitempty"` // why the program is not the image's: written, deleted or memory
 }

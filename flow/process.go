@@ -3,6 +3,8 @@ package flow
 import (
 	"fmt"
 	"strings"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/text/program"
 )
 
 // Process describes the process that opened a connection. The container controls these values, so they never affect a
@@ -14,6 +16,8 @@ type Process struct {
 	Image   string `json:"image,omitempty"`   // image of the container
 
 	Container string `json:"container,omitempty"` // name of the container or pod, if it is in the node's network
+
+	NotInImage string `json:"notInImage,omitempty"` // why the program is not the image's: written, deleted or memory
 }
 
 // String returns a text such as "/usr/bin/psql (pid 4121), user app, image registry.example/shop/web:2.4".
@@ -23,6 +27,9 @@ func (p Process) String() string {
 		parts = append(parts, fmt.Sprintf("%s (pid %d)", p.Command, p.PID))
 	} else {
 		parts = append(parts, "unknown, it had ended")
+	}
+	if p.NotInImage != "" {
+		parts = append(parts, "which "+program.Why(p.NotInImage))
 	}
 	if p.User != "" {
 		parts = append(parts, "user "+p.User)
@@ -42,6 +49,9 @@ func (g *Graph) OpenedBy(k Key, p Process) {
 	defer g.mu.Unlock()
 	if n := g.findLocked(k); n != nil && n.Process.Command == "" && n.Process != p {
 		n.Process = p
+		if p.NotInImage != "" {
+			g.news++
+		}
 		g.markDirtyLocked(n)
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/program"
 )
 
 // Thresholds for suspicious edges.
@@ -100,6 +101,9 @@ func (r *reviewer) hold(e *Edge) Hold {
 func (r *reviewer) suspicion(e *Edge) string {
 	if e.Client.Kind != identity.Pod || e.Client == e.Server {
 		return ""
+	}
+	if why := e.Process.NotInImage; why != "" {
+		return "it was first made by a program that " + program.Why(why)
 	}
 	if p := r.probing(e); p != nil {
 		return fmt.Sprintf("%s first called it while probing %d closed ports, starting with %s",

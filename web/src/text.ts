@@ -31,7 +31,7 @@ export const named = (end: string) => show(displayName(end));
 export const short = (service: string) => named(displayName(service).replace(/^[^/]*\//, ''));
 
 /** process is who opened a connection. */
-export const process = (p: Process) => [p.command ?? 'an exited process', p.user && `user ${p.user}`, p.image].filter(Boolean).map((s) => show(s!)).join(', ');
+export const process = (p: Process) => [p.command ?? 'an exited process', p.notInImage && `not in the image (${p.notInImage})`, p.user && `user ${p.user}`, p.image].filter(Boolean).map((s) => show(s!)).join(', ');
 
 export const port = (e: { protocol: string; port: number }) => `${e.protocol}/${e.port}`;
 

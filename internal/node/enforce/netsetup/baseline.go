@@ -1,5 +1,6 @@
 // Package netsetup learns which changes the pods of a service make to their own network, such as the NAT rules of a
-// service mesh, so that only deviations raise a tamper alert.
+// service mesh, so that only deviations raise a tamper alert. It also keeps whether a user has accepted that a service
+// runs programs that were not in its image.
 package netsetup
 
 import (
@@ -170,6 +171,14 @@ func (b *Baseline) madeBySeveralLocked(changes []string) bool {
 		}
 	}
 	return n >= commonServices
+}
+
+// Has reports whether a change is usual for a service.
+func (b *Baseline) Has(service identity.Service, change string) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	p := b.profiles[service.String()]
+	return p != nil && slices.Contains(p.Changes, change)
 }
 
 // Accept adds changes that an operator has allowed.

@@ -40,7 +40,13 @@ type Finder struct {
 
 // Of finds the process whose socket matches one of the records. It returns nil if the CPU budget is used up.
 func (p *Finder) Of(netns string, records []flow.Record) *flow.Process {
-	return p.withinBudget(func(end time.Duration) *flow.Process { return processOf(netns, records, end) })
+	return p.withinBudget(func(end time.Duration) *flow.Process {
+		process := processOf(netns, records, end)
+		if process.PID != 0 {
+			process.NotInImage = notInImage(process.PID, end)
+		}
+		return process
+	})
 }
 
 // withinBudget calls search with the CPU time of its thread at which it must give up, unless the budget is used up.

@@ -3,6 +3,7 @@ package observe
 import (
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/program"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -20,6 +21,9 @@ func (ob *Observer) findProcess(c *Call, l *Lesson) *flow.Process {
 	var process *flow.Process
 	if w := ob.dataplane.OfPeer(c.Client); w != nil && r.ClientPort != 0 {
 		process = ob.processes.Of(w.Record().NetNS, dialled(c.view, r))
+		if process != nil && process.NotInImage != "" && ob.setup.Has(l.Sighting.Key.Client.Service, program.Usual) {
+			process.NotInImage = ""
+		}
 	} else if c.Client.Kind == identity.Node && c.Server.Workload != nil && alerts {
 		process = ob.processes.OnNode(dialled(c.view, r), publishedAs(c.Server.Workload, r), c.view.NodeAddrs)
 	}

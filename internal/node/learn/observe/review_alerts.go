@@ -49,7 +49,8 @@ func (ob *Observer) alertHeldLocked() {
 	}
 }
 
-// heldAlerts returns an alert for each client workload. It describes the first of its held edges, and counts all.
+// heldAlerts returns an alert for each client workload. It describes the first of its held edges, and counts all. That of
+// a program that was not in the image precedes the others.
 func (ob *Observer) heldAlerts(held []flow.Edge) map[flow.Member]*alert.Alert {
 	alerts := map[flow.Member]*alert.Alert{}
 	for i := range held {
@@ -58,12 +59,18 @@ func (ob *Observer) heldAlerts(held []flow.Edge) map[flow.Member]*alert.Alert {
 			continue
 		}
 		a := ob.alertFor(alerts, e.Clients.Items[0].What, e.Client.Service)
-		if a.Count == 0 {
+		if isForeign := e.Process.NotInImage != ""; a.Count == 0 || isForeign && a.Client.Process == nil {
+			if isForeign {
+				a.Client.Process = &e.Process
+			}
 			a.Server = alert.Party{Service: e.Server.String(), Addr: e.Server.Addr}
 			a.Protocol = e.Protocol
 			a.Port = e.Port
 			a.First = e.First
-			a.Reason = fmt.Sprintf("%s is held back while learning: %s", e.Key, e.Held)
+			a.Reason = fmt.Sprintf("%s is held back while learning", e.Key)
+			if !isForeign { // otherwise the alert derives the reason from the process
+				a.Reason += ": " + e.Held
+			}
 		}
 		a.Count++
 		a.Last = ordered.Later(a.Last, e.Last)

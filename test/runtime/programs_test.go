@@ -1,0 +1,157 @@
+package runtime
+
+import (
+	"encoding/json"
+	"fmt"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	cri "k8s.io/cri-api/pkg/apis/runtime/v1"
+
+	"github.com/bulkhead-firewall/bulkhead/alert"
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/netns"
+)
+
+// Each container calls the test's world with busybox, or with a copy of it. Policy denies that, so the socket waits.
+const callWorld = "nc -w 100 192.0.2.1 9999"
+
+// programs has the script of each container, and the expected field notInImage.
+var programs = []struct{ name, script, want string }{
+	{"own", "exec " + callWorld, ""},
+	{"chown", "chown 1:1 /bin/busybox; chmod 775 /bin/busybox; exec /bin/busybox " + callWorld, ""},
+	{"copied", "cp /bin/busybox /tmp/; exec /tmp/busybox " + callWorld, "written"},
+	{"unpacked", "cp -p /bin/busybox /tmp/; exec /tmp/busybox " + callWorld, "written"}, // with the time of the image
+	{"replaced", "cp /bin/busybox /tmp/; mv /tmp/busybox /bin/; exec /bin/busybox " + callWorld, "written"},
+	{"deleted", "cp /bin/busybox /tmp/; exec 3</tmp/busybox; rm /tmp/busybox; exec -a busybox /proc/self/fd/3 " + callWorld, "deleted"},
+}
+
+func TestProgramsUnderDocker(t *testing.T) {
+	t.Parallel()
+	d := newDocker(t)
+	start := func(name, app, script string, flags ...string) {
+		d.docker(slices.Concat([]string{"run", "-d", "--name", name, "--label", "app=" + app, "--label", "app.kubernetes.io/name=" + name},
+			flags, []string{"bb:1", "/bin/sh", "-c", "until [ -e /dev/shm/go ]; do sleep 0.1; done; " + script})...)
+	}
+	release := func(name string) {
+		d.wantRules(name)
+		d.docker("exec", name, "touch", "/dev/shm/go")
+	}
+	for _, p := range programs {
+		start(p.name, "bad", p.script)
+	}
+	start("volume", "bad", "cp -p /bin/busybox /www/; exec /www/busybox "+callWorld, "--tmpfs", "/www:exec")
+	start("restarted", "bad", "exec /tmp/busybox "+callWorld)
+	d.docker("exec", "restarted", "cp", "/bin/busybox", "/tmp/")
+	d.docker("restart", "-t", "0", "restarted")
+
+	for _, p := range programs {
+		release(p.name)
+	}
+	release("volume")
+	release("restarted")
+	for _, p := range programs {
+		d.wantProgram("default/"+p.name, p.want)
+	}
+	d.wantProgram("default/volume", "written")
+	d.wantProgram("default/restarted", "written")
+
+	// During learning, the call passes and is held. One decision accepts the service's later programs.
+	if out, ok := d.bulkhead("mode", "default/runner", "learn"); !ok {
+		t.Fatalf("mode: %s", out)
+	}
+	d.serveWorld(9997)
+	start("runner", "runner", "cp /bin/busybox /tmp/; sleep 100 | /tmp/busybox nc 192.0.2.1 9997")
+	release("runner")
+	held := d.wantProgram("default/runner", "written")
+	if out, _ := d.bulkhead("review"); !strings.Contains(out, "written after its container started") {
+		t.Errorf("review lacks the call:\n%s", out)
+	}
+	if out, ok := d.bulkhead("allow", held.ID, "change:programs"); !ok {
+		t.Fatalf("allow: %s", out)
+	}
+	d.serveWorld(9998)
+	d.docker("exec", "-d", "runner", "sh", "-c", "sleep 100 | /tmp/busybox nc 192.0.2.1 9998")
+	d.eventually("the next call", func() error {
+		out, _ := d.bulkhead("graph", "-o", "json")
+		var graph api.Graph
+		_ = json.Unmarshal([]byte(out), &graph) // the error below shows the output
+		i := slices.IndexFunc(graph.Edges, func(e api.Edge) bool { return e.Port == 9998 && e.Process != nil })
+		if i < 0 {
+			return fmt.Errorf("graph: %s", out)
+		}
+		if p := graph.Edges[i].Process; p.Command == "" || p.NotInImage != "" {
+			t.Errorf("got the process %+v, want an accepted one", p)
+		}
+		return nil
+	})
+}
+
+func TestProgramsUnderContainerd(t *testing.T) {
+	t.Parallel()
+	needs(t, "containerd", "ctr", "runc", "containerd-shim-runc-v2")
+	path, err := exec.LookPath("containerd")
+	if err != nil {
+		t.Fatal(err)
+	}
+	c := newContainerd(t, filepath.Dir(path))
+	c.load(c.writeImage("idle.tar", "localhost/pause:1", c.rootfs(), "/bin/sleep", "3600")) // the sandbox makes no call
+	for _, p := range programs {
+		pod := c.pod(p.name, 0, kubelet(p.name, map[string]string{"app": "bad", "app.kubernetes.io/name": p.name}))
+		created, err := c.pods.CreateContainer(t.Context(), &cri.CreateContainerRequest{
+			PodSandboxId: c.runPod(pod), SandboxConfig: pod,
+			Config: &cri.ContainerConfig{
+				Metadata: &cri.ContainerMetadata{Name: "app"}, Image: &cri.ImageSpec{Image: "localhost/pause:1"},
+				Command: []string{"/bin/sh", "-c", p.script}, Linux: &cri.LinuxContainerConfig{},
+			},
+		})
+		if err == nil {
+			_, err = c.pods.StartContainer(t.Context(), &cri.StartContainerRequest{ContainerId: created.GetContainerId()})
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	for _, p := range programs {
+		c.wantProgram("shop/"+p.name, p.want)
+	}
+}
+
+// serveWorld lets connections to another port of the world succeed, without reading them.
+func (n *node) serveWorld(port int) {
+	n.t.Helper()
+	var l net.Listener
+	if err := netns.Enter(n.worldPath(), func() (err error) {
+		l, err = net.Listen("tcp4", fmt.Sprint("192.0.2.1:", port))
+		return err
+	}); err != nil {
+		n.t.Fatal(err)
+	}
+	n.t.Cleanup(func() { _ = l.Close() })
+}
+
+// wantProgram waits for the alert about the call of a workload, and checks what it concludes from the program.
+func (n *node) wantProgram(workload, want string) (found alert.Alert) {
+	n.t.Helper()
+	n.eventually("the alert of "+workload, func() error {
+		log, _ := os.ReadFile(n.path("alerts.jsonl")) // it does not exist before the first alert
+		for line := range strings.Lines(string(log)) {
+			var a alert.Alert
+			if json.Unmarshal([]byte(line), &a) == nil && a.Client.Workload == workload && a.Client.Process != nil {
+				found = a
+				return nil
+			}
+		}
+		return fmt.Errorf("alerts: %.3000s", log)
+	})
+	isHigh, saysWhy := found.Severity == alert.High, strings.Contains(found.Reason, "the calling program")
+	if p := found.Client.Process; p.Command == "" || p.NotInImage != want || isHigh != (want != "") || saysWhy != isHigh {
+		n.t.Errorf("%s: got the process %+v and the %s alert %q, want notInImage %q", workload, p, found.Severity, found.Reason, want)
+	}
+	return found
+}
