@@ -10,6 +10,9 @@ type Consequence struct {
 
 	// Latent means that it decides no packet yet, because of the modes. A broken call, for example, only raises alerts.
 	Latent bool `json:"latent,omitempty"`
+
+	Unintended bool   `json:"unintended,omitempty"` // the request does not state it, so its author should confirm it
+	Text       string `json:"text,omitempty"`       // the end of the sentence "the change would ..."
 }
 
 // The kinds of a [Consequence].

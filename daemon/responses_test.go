@@ -144,7 +144,7 @@ func TestRaisedMode(t *testing.T) {
 		t.Error("web reached cart all the time")
 	}
 	n.must(ad.reaches(cart.v4, 8080))
-	d.responded("shop/ad", "shop/ad stays in mode alert: enforce would deny 1 connections that were seen, such as shop/ad → shop/db TCP/8080")
+	d.responded("shop/ad", "shop/ad stays in mode alert: enforce would break shop/ad → shop/db TCP/8080")
 	n.must(web.reaches(cart.v4, 8080)) // a round later, the denials during the response have not started another
 }
 

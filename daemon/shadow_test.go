@@ -220,6 +220,14 @@ func TestPromote(t *testing.T) {
 		n.must(web.reaches(third.v4, 8080))
 		n.must(web.reaches(cart.v4, 8080))
 	}
+
+	// A user would be asked about the call of bad, although that is older than the shadow.
+	d.seen("cart", func(s api.Shadow) bool {
+		return strings.Contains(strings.Join(s.Missing, "; "), "it would break shop/bad → shop/cart TCP/8080")
+	})
+	fromBad := []api.Connection{{Client: "shop/bad", Server: "shop/cart", Protocol: "TCP", Port: 8080}}
+	_, err = d.client.Decide(ctx, api.ReviewRequest{Decision: "refuse", Edges: &fromBad})
+	n.must(err)
 	eventually(t, "active by itself", func() error {
 		if rows := d.rows(); rows != "cart=web" {
 			return errors.New(rows) // more would be gone while it is asked for

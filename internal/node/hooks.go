@@ -64,7 +64,7 @@ func (n *Node) connectFlows(e env.Env) {
 	})
 	n.History.Connect(record.Hooks{Rules: n.Dataplane.Confirmed, Open: n.Attach.OpenRecords, Identify: n.Observer.OpenCalls})
 	n.Setup.Connect(netsetup.Hooks{IsNew: n.Observer.IsNew, TeachesItself: n.Observer.TeachesItself})
-	n.Alerting.Connect(alerting.Hooks{Preview: n.Query.ComparePlan, Sinks: []alert.Sink{n.Kubernetes}})
+	n.Alerting.Connect(alerting.Hooks{ApplyJudged: n.Query.ApplyJudged, Sinks: []alert.Sink{n.Kubernetes}})
 	n.Delivery.Connect(delivery.Hooks{Alerts: n.Alerts.List.List})
 }
 
@@ -80,6 +80,7 @@ func (n *Node) connectChanges() {
 		Applied:        n.Tracing.Export,
 		Publishing:     n.Outage.FollowGrace,
 	})
+	n.Shadows.Connect(n.Query.ApplyJudged)
 	n.Desired.Subscribe(n.Alerting.RememberChange)
 	n.Desired.Subscribe(n.Shadows.PoliciesChanged)
 	n.Desired.Subscribe(n.Observer.PlanApplied)

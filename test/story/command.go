@@ -123,7 +123,8 @@ var (
 	flagsWithValues = []string{"-n", "-f", "-m", "-o", "--accept", "--answer", "--for", "--idle", "--mode", "--out", "--since", "--trial"}
 	commandGroups   = []string{"policy", "alerts", "review", "flows"}
 	// writers are the commands that change something. All of them take --yes.
-	writers = []string{"allow", "deny", "undo", "mode", "protect", "policy apply", "policy delete", "policy rollback", "alerts allow", "alerts block", "flows forget"}
+	writers = []string{"allow", "deny", "undo", "mode", "protect", "policy apply", "policy delete", "policy promote", "policy rollback",
+		"alerts allow", "alerts block", "flows forget"}
 )
 
 func parseCommand(words []string) *command {

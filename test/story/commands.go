@@ -98,6 +98,10 @@ var commands = []*action{
 	{name: "policy", args: "KIND PROJECT N", weight: 3, take: (*player).applyPolicy, draw: func(g *generator) []string {
 		return []string{g.policy()}
 	}},
+	// Apply one of policyKinds as a shadow, and promote it. It does nothing in Kubernetes or with a folder.
+	{name: "promote", args: "KIND PROJECT N", weight: 2, take: (*player).promote, draw: (*generator).promotion},
+	// The daemon responds to a denied call with the mode enforce, until the user acknowledges that or keeps the mode.
+	{name: "respond", args: "ack|keep CLIENT SERVER PORT", weight: 2, take: (*player).respond, draw: (*generator).response},
 	{name: "policy-delete", weight: 2, draw: func(g *generator) []string {
 		var policies []struct{ Namespace, Name string }
 		g.terminal.get("/v1/policies", &policies)

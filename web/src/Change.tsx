@@ -93,7 +93,7 @@ export function Change({ request, does, confirms = true, urgent = false, actions
         {code && line && <button onClick={() => code.current?.goTo(Number(line))}>Go to line {line}</button>}
         {refused !== error && <Told error={refused} />}
         {patch && <button onClick={() => download({ name: 'patch.yaml', data: patch })}>Download the patch</button>}
-        <Act class={preview?.breaks.length || preview?.incomplete ? 'primary bad' : 'primary'} disabled={(!preview && !urgent) || busy} onClick={apply}>
+        <Act class={preview?.breaks.length || preview?.incomplete || (preview && unintended(preview).length) ? 'primary bad' : 'primary'} disabled={(!preview && !urgent) || busy} onClick={apply}>
           {does}
           {preview && preview.breaks.length > 0 && `, and break ${count(preview.breaks.length, 'call')}`}
           {preview?.incomplete && ', despite the incomplete preview'}
@@ -110,6 +110,10 @@ export function Change({ request, does, confirms = true, urgent = false, actions
   );
 }
 
+/** unintended lists what the change would do although it does not say so, except for what has a list of its own. */
+const unintended = (p: Preview) =>
+  (p.consequences ?? []).filter((c) => c.unintended && c.kind !== 'breaks' && c.kind !== 'incomplete').map((c) => c.text ?? c.kind);
+
 function Summary({ p, actions }: { p: Preview; actions: Actions }) {
   const changed = [
     ...p.created.map((n) => `creates ${n}`),
@@ -117,8 +121,15 @@ function Summary({ p, actions }: { p: Preview; actions: Actions }) {
     ...p.removed.map((n) => `removes ${n}`),
     ...(p.modes ?? []).map((m) => `sets ${m}`),
   ];
+  const also = unintended(p);
   return (
     <>
+      {also.length > 0 && (
+        <details open>
+          <summary class="breaks">Would also: {also.length}</summary>
+          <ul class="plain">{also.map((text) => <li key={text}>{show(text)}</li>)}</ul>
+        </details>
+      )}
       {p.incomplete?.map((gap) => <p key={gap} class="breaks">Incomplete: {show(gap)}</p>)}
       {p.risks && (
         <details open={p.risks.length <= 3}>

@@ -96,7 +96,7 @@ func (b *Cluster) exportModes(ctx context.Context, e *Export) ([]api.ModeLabel, 
 	var labels []api.ModeLabel
 	for _, m := range modes { // the mode of all services comes first
 		namespace, service, _ := strings.Cut(m.Service, "/")
-		switch {
+		switch m = withoutResponse(m); {
 		case !m.ByCommand: // the nodes do not store it
 		case m.Service == allServices && (m.Mode == policy.Learn.String() || scope != ""):
 			e.warnf("mode %s of all services is not exported; to remove it: kubectl bulkhead mode --all default", m.Mode)

@@ -74,6 +74,14 @@ func (b *Cluster) planModes(ctx context.Context, p *plan, r api.ApplyRequest) (e
 	return nil
 }
 
+// withoutResponse returns a row with the mode that a command has set, so that an automatic response is never made to last.
+func withoutResponse(m api.ServiceMode) api.ServiceMode {
+	if m.Response != nil {
+		m.Mode, m.ByCommand = m.Response.OwnMode, m.Response.OwnMode != ""
+	}
+	return m
+}
+
 // selected returns the services that the planned policies select and that do not have the given mode yet.
 func (b *Cluster) selected(ctx context.Context, p *plan, mode string) ([]string, error) {
 	r, err := p.request()

@@ -24,7 +24,7 @@ func stopsBlocking(l api.ModeLabel) bool {
 
 // warnOfOwnModes names the services that go on enforcing, because their own modes override that of their namespace.
 func (b *Cluster) warnOfOwnModes(ctx context.Context, p *plan, labels []api.ModeLabel) {
-	own := []string{api.ModeFromAnnotation, api.ModeFromAll, api.ModeFromApplication, api.ModeFromService}
+	own := []string{api.ModeFromAnnotation, api.ModeFromAll, api.ModeFromApplication, api.ModeFromService, api.ModeFromResponse}
 	for _, l := range labels {
 		if l.Service != "" || !stopsBlocking(l) {
 			continue

@@ -23,6 +23,7 @@ type Change struct {
 	urgent   bool          // apply the change without a preview
 	within   time.Duration // 0 if the change needs no confirmation
 	wait     time.Duration // 0 means not to wait for other nodes
+	mode     string        // that the command "mode" sets; empty for other commands
 	members  []string      // the services of the application whose mode it sets
 	removals bool          // also prompt before removing policies
 
@@ -63,10 +64,11 @@ func (a *app) run(cmd *cobra.Command, c *Change) error {
 	if !c.urgent {
 		preview, err = a.Client().Preview(cmd.Context(), c.Request)
 	}
-	if err != nil && (c.DryRun || !c.Yes) { // with --yes, a failed preview must not block an urgent change
+	guarded := c.guarded()
+	if err != nil && (c.DryRun || guarded) { // a failed preview must not block an urgent change
 		return err
 	}
-	a.warnUnintended(c.unintended(preview))
+	unintended := a.judge(c, preview)
 	if c.DryRun {
 		return a.Print(preview, func() { a.PrintPreview(preview) })
 	}
@@ -74,19 +76,24 @@ func (a *app) run(cmd *cobra.Command, c *Change) error {
 		a.PrintEffect(a.Err, preview.Effect)
 	}
 	a.PrintCaveats(a.Err, preview.Risks, preview.Incomplete)
-	if !c.Yes {
+	if guarded {
 		a.warn(preview.Warnings)
-		if err := a.confirmChange(c, preview); err != nil {
-			return err
-		}
-		c.Request.Token = preview.Token
 	}
+	asked, err := a.approve(c, preview, unintended, "this", func() { a.showDanger(preview) })
+	if err != nil {
+		return err
+	}
+	if fresh, text := cli.Denials(preview.Denies); guarded && !asked && text != "" {
+		a.warnRows("denies", fresh)
+		a.Stderr().Prose("nothing breaks now; %s", text)
+	}
+
 	result, err := a.Client().Apply(cmd.Context(), c.Request)
 	if err != nil {
 		return err
 	}
 	printed := preview.Warnings
-	if c.Yes { // there was no prompt, so print the warnings that the result does not include
+	if !guarded { // print the warnings that the result does not include
 		printed = slices.DeleteFunc(printed, func(w string) bool { return slices.Contains(result.Warnings, w) })
 		a.warnRows("breaks", preview.Breaks)
 		a.warn(printed)

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -13,6 +14,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
 	"github.com/bulkhead-firewall/bulkhead/internal/directory"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/impact"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/terminal"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -78,7 +80,7 @@ func (a *app) runMode(cmd *cobra.Command, args []string, f modeFlags) error {
 	case f.all:
 		return a.setServiceMode(cmd, "*", args[0], f)
 	case a.startsWithMode(args):
-		return a.setNamespaceMode(cmd, args, &Change{DryRun: f.dryRun, Yes: f.yes, within: f.within})
+		return a.setNamespaceMode(cmd, args, &Change{mode: args[0], DryRun: f.dryRun, Yes: f.yes, within: f.within})
 	case len(args) == 1:
 		return a.listModes(cmd, args[0])
 	}
@@ -121,9 +123,9 @@ func (a *app) setServiceMode(cmd *cobra.Command, service, mode string, f modeFla
 	case emergency:
 		return a.run(cmd, &Change{Request: request, urgent: true, Yes: true, within: f.within, wait: switchWait})
 	case f.within != 0 || len(services) > 1:
-		return a.run(cmd, &Change{Request: request, members: members, Yes: f.yes || !mayEnforce(mode), within: f.within})
+		return a.run(cmd, &Change{Request: request, mode: mode, members: members, Yes: f.yes, within: f.within})
 	}
-	return a.setMode(cmd, &Change{Request: request, members: members, Yes: f.yes})
+	return a.setMode(cmd, &Change{Request: request, mode: mode, members: members, Yes: f.yes})
 }
 
 // modeTargets returns the stored names whose mode a command sets: that of a service, an application or a future service.
@@ -176,7 +178,6 @@ func (a *app) setNamespaceMode(cmd *cobra.Command, args []string, c *Change) err
 		}
 		c.Request.Mode = args[0]
 		c.Request.Services = services
-		c.Yes = c.Yes || !mayEnforce(args[0])
 		return a.run(cmd, c)
 	}
 	label := api.ModeLabel{Namespace: a.NamespaceFlag(), Mode: args[0]}
@@ -184,7 +185,6 @@ func (a *app) setNamespaceMode(cmd *cobra.Command, args []string, c *Change) err
 		label.Mode = "" // removes the label
 	}
 	c.Request.ModeLabels = []api.ModeLabel{label}
-	c.Yes = c.Yes || !mayEnforce(args[0])
 	return a.run(cmd, c)
 }
 
@@ -255,6 +255,9 @@ func origin(m api.ServiceMode) string {
 	case api.ModeFromSwitch:
 		return "emergency switch"
 	}
+	if r := m.Response; r != nil {
+		return fmt.Sprintf("response to alert %s, until %s", r.Alert, r.Until.Local().Format("Jan _2 15:04"))
+	}
 	return m.Source
 }
 
@@ -266,10 +269,8 @@ const optionalPreview = 5 * time.Second
 
 // setMode sets the mode of one name, for a change that needs no later confirmation.
 func (a *app) setMode(cmd *cobra.Command, c *Change) error {
-	want := api.ServiceMode{Service: c.Request.Services[0], Mode: c.Request.Mode}
-
 	// A lower mode may be urgent. Its preview waits for no other node, and its failure does not stop it.
-	guarded := mayEnforce(want.Mode) && !c.Yes
+	guarded := c.guarded()
 	ctx := cmd.Context()
 	if !guarded {
 		var cancel context.CancelFunc
@@ -283,21 +284,19 @@ func (a *app) setMode(cmd *cobra.Command, c *Change) error {
 		}
 		a.warnRows("breaks", p.Breaks)
 		a.PrintCaveats(a.Err, p.Risks, p.Incomplete)
-		want.Token = p.Token
 	}
 
-	unintended := c.unintended(p)
-	a.warnUnintended(unintended)
-	if held := a.holding(unintended); len(held) > 0 && (guarded || a.Interactive && !c.Yes) {
-		a.warn(p.Warnings)
-		if err := a.Confirm(want.Mode + " " + a.question(held, 0)); err != nil {
-			return err
-		}
+	unintended := a.judge(c, p)
+	if _, err := a.approve(c, p, unintended, c.mode, func() { a.warn(p.Warnings) }); err != nil {
+		return err
 	}
 
-	actual, err := a.Client().SetMode(cmd.Context(), want)
+	actual, err := a.Client().SetMode(cmd.Context(), api.ServiceMode{Service: c.Request.Services[0], Mode: c.mode, Token: c.Request.Token})
 	if err != nil {
 		return err
+	}
+	if printed := impact.AlsoWarning(unintended, a.Show); a.PrintsText() {
+		actual.Warnings = slices.DeleteFunc(actual.Warnings, func(w string) bool { return slices.Contains(printed, w) })
 	}
 	if err := a.Print(actual, func() { a.printMode(actual) }); err != nil {
 		return err

@@ -7,6 +7,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/impact"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/count"
 )
 
@@ -23,7 +24,8 @@ func (a *app) policyPromote() *cobra.Command {
   - each selected service has been observed both starting and running for more than a minute
 
 Otherwise the command reports the unmet conditions. With --after N, the shadow is promoted automatically
-once it is ready, with N as the connection threshold. With --now, it is promoted without these checks.`,
+once it is ready, with N as the connection threshold, unless this command would then ask for confirmation.
+With --now, it is promoted without these checks.`,
 		ValidArgsFunction: a.OneOf(a.ShadowNames),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 2 && isKind(args[0]) { // KIND NAME instead of KIND/NAME
@@ -39,7 +41,10 @@ once it is ready, with N as the connection threshold. With --now, it is promoted
 			if c.Request.Names, err = a.named(cmd, args, true); err != nil {
 				return err
 			}
-			if c.Request.After > 0 && !c.DryRun {
+			switch {
+			case c.Request.After > 0 && c.DryRun:
+				c.Request = immediately(c.Request)
+			case c.Request.After > 0:
 				return a.schedulePromotion(cmd, c.Request)
 			}
 			return a.run(cmd, &c)
@@ -56,11 +61,26 @@ func isKind(arg string) bool {
 	return !strings.Contains(arg, "/") && strings.HasSuffix(strings.ToLower(arg), "policy")
 }
 
-// schedulePromotion has the daemon promote shadows once there is enough evidence.
+// immediately returns the request for the change that a scheduled promotion will make.
+func immediately(req api.ApplyRequest) api.ApplyRequest {
+	req.After, req.Now = 0, true
+	return req
+}
+
+// schedulePromotion has the daemon promote shadows once there is enough evidence. It asks nothing, because the daemon
+// waits as long as the promotion has an unintended consequence.
 func (a *app) schedulePromotion(cmd *cobra.Command, req api.ApplyRequest) error {
+	p, err := a.Client().Preview(cmd.Context(), immediately(req))
+	if err != nil {
+		return err
+	}
 	r, err := a.Client().Apply(cmd.Context(), req)
 	if err != nil {
 		return err
+	}
+	if unintended := impact.Unintended(req, p); len(unintended) > 0 {
+		const maxListed = 5
+		r.Missing = append(r.Missing, "it waits as long as it would "+impact.Enumerate(unintended, a.Show, maxListed))
 	}
 	return a.Print(r, func() {
 		for _, n := range req.Names {

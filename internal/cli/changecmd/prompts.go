@@ -13,24 +13,31 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/model/impact"
 )
 
-// holding returns those of the unintended consequences that need confirmation.
-func (a *app) holding(unintended []api.Consequence) []api.Consequence {
-	if a.Interactive {
-		return unintended
+// approve prompts if a change has consequences that it does not intend, or removes active policies unasked. show prints
+// what the user needs for the answer, and subject begins the question. A change that is guarded or was confirmed is then
+// bound to its preview.
+func (a *app) approve(c *Change, p api.Preview, unintended []api.Consequence, subject string, show func()) (asked bool, _ error) {
+	held := unintended
+	switch {
+	case c.Yes || !c.guarded() && !a.Interactive:
+		return false, nil
+	case !a.Interactive:
+		held = impact.OfKind(unintended, outages...)
 	}
-	return impact.OfKind(unintended, outages...)
+
+	asked = len(held) > 0 || c.removals && removedPolicies(p) > 0
+	if asked || c.guarded() {
+		c.Request.Token = p.Token
+	}
+	if !asked {
+		return false, nil
+	}
+	show()
+	return true, a.Confirm(subject + " " + a.question(held, removedPolicies(p)))
 }
 
-// confirmChange prompts if a change has consequences that it does not intend, or removes active policies unasked.
-func (a *app) confirmChange(c *Change, p api.Preview) error {
-	held := a.holding(c.unintended(p))
-	if len(held) == 0 && (!c.removals || removedPolicies(p) == 0) {
-		if fresh, text := cli.Denials(p.Denies); text != "" {
-			a.warnRows("denies", fresh)
-			a.Stderr().Prose("nothing breaks now; %s", text)
-		}
-		return nil
-	}
+// showDanger prints the parts of a preview that a question is about.
+func (a *app) showDanger(p api.Preview) {
 	for _, name := range p.Removed {
 		fmt.Fprintf(a.Err, "would remove  %s\n", name)
 	}
@@ -38,7 +45,6 @@ func (a *app) confirmChange(c *Change, p api.Preview) error {
 		fmt.Fprintf(a.Err, "would set     %s\n", m)
 	}
 	a.warnRows("breaks", p.Breaks)
-	return a.Confirm("this " + a.question(held, removedPolicies(p)))
 }
 
 func removedPolicies(p api.Preview) int { return len(p.Removed) - len(p.RemovedShadows) }

@@ -76,8 +76,7 @@ func (a *app) runUndo(cmd *cobra.Command, c *Change, out string) error {
 			return err
 		}
 	}
-	unintended := c.unintended(preview)
-	a.warnUnintended(unintended)
+	unintended := a.judge(c, preview)
 	if c.DryRun {
 		return a.Print(preview, func() { a.printReversal(preview) })
 	}
@@ -95,11 +94,8 @@ func (a *app) runUndo(cmd *cobra.Command, c *Change, out string) error {
 
 	// The change that was shown is the one to revert, even if another has been made since.
 	c.Request.Change = preview.Reversal.Change.Number
-	if len(unintended) > 0 && a.Interactive && !c.Yes {
-		if err := a.Confirm("this " + a.question(unintended, removedPolicies(preview))); err != nil {
-			return err
-		}
-		c.Request.Token = preview.Token
+	if _, err := a.approve(c, preview, unintended, "this", func() {}); err != nil { // the preview is printed already
+		return err
 	}
 	affected := a.affectedBy(cmd.Context(), preview)
 	result, err := a.Client().Apply(cmd.Context(), c.Request)

@@ -8,8 +8,8 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
-	"github.com/bulkhead-firewall/bulkhead/internal/cli/changecmd"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli/offline"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/impact"
 	"github.com/bulkhead-firewall/bulkhead/internal/policytools/syncorder"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 	"github.com/bulkhead-firewall/bulkhead/policy/reach"
@@ -51,7 +51,7 @@ Without FROM and TO, the daemon previews the effect of the files on the recorded
 			if err != nil {
 				return err
 			}
-			p.Warnings = append(p.Warnings, changecmd.Warnings(a.Env, req, p)...)
+			p.Warnings = append(p.Warnings, impact.AlsoWarning(impact.Unintended(req, p), a.Show)...)
 			for _, g := range a.liveGaps(cmd.Context(), files, req.Prune) {
 				p.Warnings = append(p.Warnings, g.Policy+": "+g.Reason)
 			}

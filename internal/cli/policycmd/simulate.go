@@ -9,7 +9,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
-	"github.com/bulkhead-firewall/bulkhead/internal/cli/changecmd"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/impact"
 	"github.com/bulkhead-firewall/bulkhead/internal/policytools/syncorder"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/terminal"
@@ -145,7 +145,7 @@ func (a *app) simulateLive(ctx context.Context, files []api.File, only bool) (si
 	if err != nil {
 		return simulation{}, err
 	}
-	p.Warnings = append(p.Warnings, changecmd.Warnings(a.Env, request, p)...)
+	p.Warnings = append(p.Warnings, impact.AlsoWarning(impact.Unintended(request, p), a.Show)...)
 
 	out := newSimulation(p, simulate.Report{})
 	for _, r := range slices.Concat(p.Breaks, p.Denies) { // as if everything were enforced

@@ -27,6 +27,7 @@ const (
 	stoppedJob  situation = "stopped job"  // shop/backup has called shop/db
 	carriedMode situation = "carried mode" // the policy of shop/db carries its mode
 	unusedCall  situation = "unused call"  // shop/db may call staging/api, and never has
+	seenLookup  situation = "seen lookup"  // shop/db has looked up a name, and never called it
 )
 
 var (
@@ -48,8 +49,9 @@ type row struct {
 	earlier    string // the arguments of a run that leads up to it
 	prepare    func(*scene)
 
-	args    string // of protect
-	command string // or else another command
+	args    string                                // of protect
+	command string                                // or else another command
+	other   func(*scene) (taken bool, out string) // or else a change that no command makes; see other_changes_test.go
 	heldBy  []situation
 	lowers  bool // it is meant to end the enforcement of shop/db
 }
@@ -91,13 +93,29 @@ var rows = map[string]row{
 		s.apply("", nativePolicy("tick", "podSelector: {matchLabels: {app: none}}")) // a change evaluates the rules that expire
 	}},
 
-	"policy apply": {mode: "enforce", spec: exactDB, command: "policy apply -f next.yaml", heldBy: []situation{missingNode, carriedMode, stoppedJob, unusedCall}},
+	"policy apply": {mode: "enforce", spec: exactDB, command: "policy apply -f next.yaml", heldBy: holdNextPolicy},
 	"mode enforce": {mode: "alert", spec: exactDB, command: "mode shop/db enforce", heldBy: []situation{missingNode, follower}},
 	"mode alert":   {mode: "enforce", spec: exactDB, command: "mode shop/db alert", heldBy: []situation{follower}, lowers: true},
 	"undo": {mode: "alert", spec: exactDB, command: "undo", heldBy: []situation{follower}, lowers: true, prepare: func(s *scene) {
 		s.command("mode shop/db enforce --yes")
 	}},
+	"mode alert, to be confirmed": {
+		mode: "enforce", spec: exactDB, command: "mode shop/db alert --confirm-within 1h -o json", heldBy: []situation{follower}, lowers: true,
+	},
+
+	"response":        {mode: "alert", spec: exactDB, other: (*scene).respond, heldBy: []situation{missingNode}},
+	"end of response": {mode: "alert", spec: exactDB, other: (*scene).endResponse, lowers: true, prepare: func(s *scene) { s.respond() }},
+	"promote --after": {mode: "enforce", spec: exactDB, other: (*scene).promoteAutomatically, heldBy: holdNextPolicy},
+	"webhook":         {mode: "enforce", spec: exactDB, other: (*scene).askWebhook, heldBy: holdNextPolicy},
+	"map":             {mode: "enforce", spec: exactDB, other: (*scene).askMap, heldBy: holdNextPolicy},
+	"PUT /v1/modes":   {mode: "enforce", spec: exactDB, other: (*scene).putMode, heldBy: []situation{follower}, lowers: true},
 }
+
+// nextPolicy replaces shop/rules by a narrower policy without a mode, which every path must hold back in the same situations.
+var (
+	nextPolicy     = nativePolicy("rules", selectsDB+", policyTypes: [Ingress, Egress], lookups: {}, "+fromAPI)
+	holdNextPolicy = []situation{missingNode, carriedMode, stoppedJob, unusedCall, seenLookup}
+)
 
 func TestEveryActionHasRow(t *testing.T) {
 	source, err := os.ReadFile("../../model/rollout/report.go")
@@ -114,12 +132,11 @@ func TestEveryActionHasRow(t *testing.T) {
 
 func TestConsequences(t *testing.T) {
 	t.Chdir(t.TempDir())
-	next := nativePolicy("rules", selectsDB+", policyTypes: [Ingress, Egress], "+fromAPI)
-	if err := os.WriteFile("next.yaml", []byte(next), 0o644); err != nil {
+	if err := os.WriteFile("next.yaml", []byte(nextPolicy), 0o644); err != nil {
 		t.Fatal(err)
 	}
 	for _, name := range slices.Sorted(maps.Keys(rows)) {
-		for _, with := range []situation{missingNode, follower, stoppedJob, carriedMode, unusedCall} {
+		for _, with := range []situation{missingNode, follower, stoppedJob, carriedMode, unusedCall, seenLookup} {
 			t.Run(name+"/"+string(with), func(t *testing.T) { checkCell(t, rollout.Action(name), rows[name], with) })
 		}
 	}
@@ -136,11 +153,17 @@ func checkCell(t *testing.T, action rollout.Action, r row, with situation) {
 	if !taken {
 		cause := map[situation]string{
 			missingNode: "elsewhere", follower: "shop/admin", carriedMode: "end the enforcement", stoppedJob: "shop/backup",
-			unusedCall: "deny " + allowedCall.String() + ", which you have allowed",
+			unusedCall: "deny " + allowedCall.String() + ", which you have allowed", seenLookup: seenName,
+		}
+		if action == "webhook" { // it names no node, and lists a decided call among the risks
+			cause[missingNode], cause[unusedCall] = "incomplete", "you have allowed "+allowedCall.String()
 		}
 		if !strings.Contains(out, cause[with]) {
 			t.Errorf("want the cause %q in:\n%s", cause[with], out)
 		}
+	}
+	if !taken && r.other != nil {
+		return // it has no remedy, and a mere warning has changed the modes
 	}
 	if !taken && r.command == "" {
 		if remedy := regexp.MustCompile(`bulkhead (mode shop/admin \w+)`).FindStringSubmatch(out); remedy != nil {
@@ -181,6 +204,8 @@ func (r row) newScene(t *testing.T, with situation) *scene {
 		s.Index.Withdraw(backupCall.client, identity.SourceCNI)
 	case carriedMode:
 		text = strings.Replace(text, "metadata: {", fmt.Sprintf("metadata: {annotations: {%s: %s}, ", policy.WorkloadModeAnnotation, r.mode), 1)
+	case seenLookup:
+		s.lookUp("shop/db", seenName)
 	case missingNode, unusedCall: // these follow the policy
 	}
 
@@ -245,6 +270,8 @@ func (r row) attempt(s *scene, action rollout.Action, more string) (taken bool, 
 	case r.command != "":
 		out, err := s.execute("n\n", strings.Fields(r.command))
 		return err == nil, fmt.Sprint(out, err)
+	case r.other != nil:
+		return r.other(s)
 	case action == rollout.Routes:
 		return s.allowRoute()
 	}

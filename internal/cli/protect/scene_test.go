@@ -115,7 +115,7 @@ func newScene(t testing.TB, services ...string) *scene {
 // open starts the daemon and some services.
 func (s *scene) open(services ...string) {
 	t := s.t
-	s.Node = nodetest.Open(t, s.state, s.now)
+	s.Node = nodetest.Open(t, s.state, s.now, withResponse)
 	clear(s.addrs)
 	for _, service := range services {
 		s.start(service)
@@ -246,7 +246,7 @@ func (s *scene) execute(input string, args []string) (string, error) {
 	env.GlobalFlags(root)
 	root.AddCommand(protect.Command(env), changecmd.Allow(env), changecmd.Deny(env), changecmd.Undo(env), changecmd.Mode(env))
 	policies := &cobra.Command{Use: "policy"}
-	policies.AddCommand(policycmd.Simulate(env), changecmd.PolicyGenerate(env), changecmd.PolicyApply(env))
+	policies.AddCommand(policycmd.Simulate(env), changecmd.PolicyGenerate(env), changecmd.PolicyApply(env), changecmd.PolicyPromote(env))
 	policycmd.AddFileCommands(policies, env)
 	root.AddCommand(policies, trafficcmd.Review(env))
 	cli.Namespaced(root, "protect")

@@ -101,6 +101,12 @@ type ModeChange struct {
 	Covered *policy.Mode `json:"covered,omitempty"`
 }
 
+// response returns the automatic response that the change begins or ends, if it is about one.
+func (c ModeChange) response() (state.Response, bool) {
+	key, _ := state.ParseKey(c.Service) // an invalid one records no response
+	return state.ResponseOf(key)
+}
+
 // Describe returns the name of a mode and its values, for display.
 func Describe(c ModeChange) (name, before, after string) {
 	text := func(m *policy.Mode) string {
@@ -114,6 +120,8 @@ func Describe(c ModeChange) (name, before, after string) {
 		name = "namespace " + namespace
 	} else if name == state.AllServices {
 		name = "all other services"
+	} else if r, ok := c.response(); ok {
+		name = r.Service.String() + " in response to alert " + r.Alert
 	}
 	return "mode of " + name, text(c.Before), text(c.After)
 }

@@ -54,6 +54,9 @@ func DescribeChange(c api.RecordedChange) string {
 
 func describeEdit(e api.RecordedEdit) string {
 	name := strings.Trim(e.Namespace+"/"+e.Name, "/")
+	if r, ok := (ModeChange{Service: name}).response(); ok {
+		name = r.Service.String() + " in response to alert " + r.Alert
+	}
 	switch {
 	case e.What == "expired":
 		return fmt.Sprintf("a rule of %s %s expired", e.Kind, name)

@@ -45,7 +45,12 @@ func (l Log) scope(name string, current *state.State) *scope {
 
 // concerns reports whether a change may concern the scope. One that only records decisions does not show whose they are.
 func (s *scope) concerns(g *Generation) bool {
-	isOwnMode := func(c ModeChange) bool { return c.Service == state.AllServices || s.has(c.Service) }
+	isOwnMode := func(c ModeChange) bool {
+		if r, ok := c.response(); ok {
+			return s.has(r.Service.String())
+		}
+		return c.Service == state.AllServices || s.has(c.Service)
+	}
 	return len(g.Modes)+len(g.Changes) == 0 || slices.ContainsFunc(g.Modes, isOwnMode) || slices.ContainsFunc(g.Changes, s.isOwnPolicy)
 }
 

@@ -56,6 +56,11 @@ func OfServices(p *change.Plan, namespace string) (out []api.Consequence) {
 	return out
 }
 
+// OfModes is the part of the preview of a finished plan that needs no evidence: its modes, and the result of [OfServices].
+func OfModes(p *change.Plan) api.Preview {
+	return api.Preview{Modes: p.Result.Modes, ModeServices: servicesWithNewMode(p), Consequences: OfServices(p, "")}
+}
+
 // serviceChange collects the consequences for one service.
 type serviceChange struct {
 	plan          *change.Plan

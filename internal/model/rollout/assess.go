@@ -91,7 +91,7 @@ func (f *Facts) neverRan(service string) bool {
 // stage returns the stage of a service, and the next action if nothing blocks it.
 func (f *Facts) stage(m api.ServiceMode, o *Options) (Stage, Action) {
 	hasOwn := len(f.Own(m.Service)) > 0
-	enforces := m.Mode == enforceMode
+	enforces := m.Mode == enforceMode && m.Response == nil // a response ends
 	shadows := f.tried(m.Service)
 	active := f.selecting(m.Service, func(p ActivePolicy) bool { return !p.Shadow() })
 	// Even without a policy of its own, a service is done if both directions are isolated and no shadow is being tried.
@@ -112,7 +112,7 @@ func (f *Facts) stage(m api.ServiceMode, o *Options) (Stage, Action) {
 		if o.Out != "" {
 			next = Promote // the review of the commit takes the place of the shadow
 		}
-	case hasOwn && m.Mode == alertMode:
+	case hasOwn && (m.Mode == alertMode || m.Response != nil):
 		stage = Alert
 		next = Enforce
 	}
@@ -136,6 +136,12 @@ func (f *Facts) mayShareList(m api.ServiceMode) bool {
 
 // Blockers returns the reasons why a service cannot take its next action.
 func (f *Facts) Blockers(m api.ServiceMode, next Action, o *Options) (out []Blocker) {
+	if r := m.Response; r != nil { // a step that sets a mode would end it
+		out = append(out, Blocker{
+			Reason:   "a response to an alert enforces it only until " + r.Until.Local().Format("Jan _2 15:04"),
+			Commands: []string{command.AckAlert(r.Alert).String()},
+		})
+	}
 	for _, e := range f.undecided() {
 		if touches(e.Edge, m.Service) {
 			out = append(out, Blocker{Reason: f.describe(e), Commands: f.decisions(e, o), Edge: e.Edge})

@@ -237,7 +237,10 @@ func (s *Step) SetChange(c Change) {
 
 // SetPreview gives a step the effect and the consequences of its preview.
 func (s *Step) SetPreview(p api.Preview) {
-	s.Consequences = impact.Consequences(p)
+	s.Consequences = slices.Clone(impact.Consequences(p))
+	for i := range s.Consequences {
+		s.Consequences[i].Unintended = false // the daemon has judged a plain request, and a step has its own intent
+	}
 	if p.Effect != nil {
 		s.Effect = *p.Effect
 	}

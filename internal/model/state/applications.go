@@ -21,7 +21,7 @@ func membership(s, application identity.Service) identity.Service {
 	return identity.Service{Namespace: s.Namespace, Name: s.Name + memberOf + application.Name}
 }
 
-// IsMembership reports whether a key of Modes.Own records a membership instead of naming a service.
+// IsMembership reports whether a key of Modes.Own records a membership or a [Response] instead of naming a service.
 func IsMembership(key identity.Service) bool { return strings.Contains(key.Name, memberOf) }
 
 // Follows returns the application whose mode a service inherits, even if no mode is set for that application yet. It
@@ -104,7 +104,7 @@ func (m *Modes) LostModes(view *identity.View) map[identity.Service]string {
 		if r == nil || m.isNamed(s) {
 			continue
 		}
-		if other, ok := strictest[r.Program()]; ok && m.Of(other) > m.Of(s) {
+		if other, ok := strictest[r.Program()]; ok && m.lasting(other, nil).Mode > m.Of(s) {
 			out[s] = fmt.Sprintf("%s is in mode %s, but looks like another release of %s, which is in mode %s; "+
 				"set its mode: %s", s, m.Of(s), other, m.Of(other), command.Mode(s.String(), m.Of(other).String()))
 		}

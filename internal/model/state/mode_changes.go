@@ -95,7 +95,7 @@ func (m *Modes) Edit(settings map[identity.Service]*policy.Mode) *Modes {
 	for s, mode := range settings {
 		next.set(s, mode)
 	}
-	return next
+	return next.indexed()
 }
 
 // With returns a copy after the command that gives services a mode. nil means all services, without exceptions; with
@@ -104,7 +104,7 @@ func (m *Modes) With(services []identity.Service, mode policy.Mode) *Modes {
 	if services == nil && mode == policy.Learn {
 		return m.SwitchedOn(time.Time{}, "", nil).clone()
 	}
-	next := m.clone()
+	next := m.Overruled(services).clone()
 	if services == nil {
 		next.Own = nil
 		next.Default = mode
@@ -114,12 +114,12 @@ func (m *Modes) With(services []identity.Service, mode policy.Mode) *Modes {
 	for _, s := range services {
 		next.Own[s] = mode
 	}
-	return next.WithMembers(m.onlyApplications(services))
+	return next.indexed().WithMembers(m.onlyApplications(services))
 }
 
 // Unset returns a copy in which services have their declared modes. nil means all services.
 func (m *Modes) Unset(services []identity.Service) *Modes {
-	next := m.clone()
+	next := m.Overruled(services).clone()
 	if services == nil {
 		next.Own = nil
 		next.Default = m.cfg.Default
@@ -136,7 +136,7 @@ func (m *Modes) Unset(services []identity.Service) *Modes {
 			maps.DeleteFunc(next.Switch.Covered, named)
 		}
 	}
-	return next
+	return next.indexed()
 }
 
 // WithLabels returns a copy in which a Namespace declares the given modes.

@@ -40,6 +40,8 @@ func ModeEffects(before, after *Modes) (out []ModeEffect) {
 	for _, c := range DiffModes(before, after) {
 		if c.Service == All {
 			add(All, before.Default, after.Default)
+		} else if r, ok := ResponseOf(c.Service); ok {
+			add(r.Service, before.Of(r.Service), after.Of(r.Service))
 		} else if !IsMembership(c.Service) {
 			add(c.Service, before.Of(c.Service), after.Of(c.Service))
 		}

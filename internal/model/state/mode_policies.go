@@ -60,9 +60,9 @@ func (m *Modes) Max(s identity.Service) policy.Mode {
 		return bounds.Max
 	}
 	if m.DefaultSet || m.isNamed(s) || m.OwnOf(m.Follows(s)) != nil {
-		return m.Of(s)
+		return m.lasting(s, nil).Mode
 	}
-	return max(m.Of(s), m.limit(s.Namespace))
+	return max(m.lasting(s, nil).Mode, m.limit(s.Namespace))
 }
 
 // Bounds are the modes between which policies can move a service.
@@ -77,6 +77,7 @@ var sourceNames = [...]string{
 	FromAll:         api.ModeFromAll,
 	FromApplication: api.ModeFromApplication,
 	FromService:     api.ModeFromService,
+	FromResponse:    api.ModeFromResponse,
 }
 
 // Origin describes for the API where the mode of a service comes from.
@@ -85,6 +86,13 @@ func (m *Modes) Origin(s identity.Service) api.ModeOrigin {
 	out := api.ModeOrigin{Source: sourceNames[source], MaxMode: m.Max(s).String()}
 	if source == FromAll && m.Emergency() {
 		out.Source = api.ModeFromSwitch
+	}
+	if source == FromResponse {
+		r := m.lastResponse(s)
+		out.Response = &api.ModeResponse{Alert: r.Alert, Until: r.Until}
+		if own := m.OwnOf(s); own != nil {
+			out.Response.OwnMode = own.String()
+		}
 	}
 	if source == FromPolicy || source == FromLimit {
 		if c := m.carriers.ofService(m.catalog.View(), s); c != nil { // the view may have changed

@@ -45,6 +45,8 @@ type Modes struct {
 	cfg      Config
 	catalog  Catalog
 	carriers *carriers // see [Modes.Under]
+
+	responses map[identity.Service][]Response // derived from Own and Switch; see [Modes.indexed]
 }
 
 // NewModes returns the modes of a configuration. Without a catalog, no service belongs to an application.
@@ -68,6 +70,7 @@ const (
 	FromAll                // a command for all services
 	FromApplication        // a command for the service's application, or for a service with the same labels
 	FromService            // a command for the service
+	FromResponse           // an automatic response to an alert
 )
 
 // Resolved is the mode of a service with its source.
@@ -81,6 +84,11 @@ func (m *Modes) Resolve(s identity.Service) Resolved { return m.resolve(s, nil) 
 
 // resolve returns the mode of one workload of a service, or the strictest of them if w is nil.
 func (m *Modes) resolve(s identity.Service, w *identity.Workload) Resolved {
+	return m.withResponse(s, m.lasting(s, w))
+}
+
+// lasting is like resolve, without automatic responses.
+func (m *Modes) lasting(s identity.Service, w *identity.Workload) Resolved {
 	if mode, set := m.Own[s]; set {
 		return Resolved{mode, FromService}
 	}

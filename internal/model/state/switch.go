@@ -116,7 +116,7 @@ func (m *Modes) Rewrite(settings map[identity.Service]*policy.Mode) *Modes {
 			delete(next.Switch.Covered, s)
 		}
 	}
-	return next
+	return next.indexed()
 }
 
 // Keys lists the keys that have a setting in any of the modes, covered or not. They are sorted and end with [All].

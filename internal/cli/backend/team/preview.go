@@ -47,6 +47,7 @@ func (g *Graphs) Preview(ctx context.Context, r api.ApplyRequest) (api.Preview, 
 	if out.Effect = impact.Permissions(&p, n.view); out.Effect != nil {
 		out.Effect.Overridable = len(out.Effect.Changes) > 0
 	}
+	impact.Mark(&out, r, n.view)
 	out.Order, out.Transient = sequence.Of(&p, n.view)
 	out.Risks = append(out.Risks, n.disagreements()...)
 	if len(n.own()) == 0 && impact.CanDeny(&p) { // without graphs, the mode is unknown

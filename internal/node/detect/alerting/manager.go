@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/alert"
-	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/detect/delivery"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/dataplane"
@@ -60,8 +59,8 @@ type Manager struct {
 
 // Hooks are the calls into components that import this package.
 type Hooks struct {
-	Preview func(*desired.Plan) api.Preview // returns the effect of a plan on the learned edges
-	Sinks   []alert.Sink                    // receive every alert, in addition to delivery
+	ApplyJudged desired.ApplyJudged
+	Sinks       []alert.Sink // receive every alert, in addition to delivery
 }
 
 // New creates the Manager. Call Connect before using it.

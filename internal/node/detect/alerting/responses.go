@@ -44,7 +44,7 @@ type activeResponse struct {
 	Workload string       `json:"workload,omitempty"` // its container's ID
 	Began    time.Time    `json:"began"`
 	Until    time.Time    `json:"until"`
-	Was      *policy.Mode `json:"was,omitempty"` // the service's own mode before; nil: it had none
+	Was      *policy.Mode `json:"was,omitempty"` // see [Manager.lowerMode]
 
 	stop context.CancelFunc // ends a running capture; nil for other responses
 }
@@ -136,16 +136,20 @@ func (am *Manager) endResponse(ctx context.Context, r *activeResponse) (string, 
 	return "the quarantine ended", nil
 }
 
-// respond applies a rule to an alert that is recent, open and trusted.
+// respond applies a rule to an alert that may trigger it. [Manager.RunModeResponses] applies those that raise a mode.
 func (am *Manager) respond(ctx context.Context, rule *config.Response, a *alert.Alert) {
+	if rule.Do != config.DoEnforce && am.mayTrigger(a) {
+		am.applyRule(ctx, rule, a)
+	}
+}
+
+// mayTrigger reports whether an alert is recent, open and trusted.
+func (am *Manager) mayTrigger(a *alert.Alert) bool {
 	now := am.now()
 	if now.Sub(a.Last) > respondWithin || !a.Details.Acked.IsZero() || a.Details.Muted.After(now) {
-		return
+		return false
 	}
-	if a.Node != am.cfg.Node && am.desired.Signing.Verifies() {
-		return // if changes must be signed, the alerts of other nodes must not trigger any either
-	}
-	am.applyRule(ctx, rule, a)
+	return a.Node == am.cfg.Node || !am.desired.Signing.Verifies() // another member could forge an alert
 }
 
 // applyRule applies a rule to each local workload of an alert.
@@ -156,13 +160,6 @@ func (am *Manager) applyRule(ctx context.Context, rule *config.Response, a *aler
 		return // the client is an outside host or the node
 	}
 	r := activeResponse{Alert: a.ID, Kind: a.Kind, Do: rule.Do, Service: service.String(), Began: now, Until: now.Add(rule.For)}
-	if rule.Do == config.DoEnforce {
-		ofService := func(w dataplane.Workload) bool { return am.dataplane.ServiceOf(w) == service }
-		if slices.ContainsFunc(am.dataplane.Workloads(), ofService) {
-			am.beginResponse(ctx, rule, r, a, nil)
-		}
-		return
-	}
 	for _, name := range a.Details.Workloads {
 		if w := am.dataplane.Find(name); w != nil && am.dataplane.ServiceOf(w) == service {
 			r.Workload = w.ID()
@@ -189,8 +186,6 @@ func (am *Manager) beginResponse(ctx context.Context, rule *config.Response, r a
 	var started bool
 	var err error
 	switch r.Do {
-	case config.DoEnforce:
-		text, started, err = am.raiseMode(ctx, &r, a, rule.Preview)
 	case config.DoQuarantine:
 		text, started, err = am.quarantineWorkload(&r, w, rule.Preview)
 	case config.DoCapture:

@@ -11,7 +11,6 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/auditing"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/store"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
-	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
 // SyncTimeout limits how long a change waits for all workloads to apply it.
@@ -231,12 +230,6 @@ func (st *State) draft(p *Plan) ([]gossip.Record, error) {
 		after = st.underSwitch(p, after)
 	}
 	p.modeWrites = st.replicated().modeWrites(before, after)
-	enforce := policy.Enforce
-	for i, w := range p.modeWrites {
-		if p.Automatic && string(w.Value) == enforce.String() {
-			p.modeWrites[i].Value = modeRecord{mode: &enforce, automatic: true}.encode(w.ID.Key)
-		}
-	}
 	return st.hooks.Replicator.Prepare(p)
 }
 

@@ -42,8 +42,6 @@ type Plan struct {
 	requested bool               // by a client of the API
 	decides   bool               // review decisions depend on it, so it is a generation even if it changes nothing else
 
-	Automatic bool // a response to an alert, which never overrides the emergency switch
-
 	AutoPromote map[store.PolicyRef]uint64 // shadows to promote automatically, with the required number of connections
 	Orders      map[gossip.ID][]byte       // signed removals and modes, by replicated key
 

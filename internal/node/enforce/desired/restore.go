@@ -49,6 +49,7 @@ func (st *State) restoreModes() error {
 		}
 	}
 	err = errors.Join(err, st.restoreSwitch(m))
+	m = m.Rewrite(nil) // finds the responses among the settings
 	st.storedModes.Store(m)
 	st.swapSnapshot(func(next *Snapshot) { next.Modes = m })
 	return err

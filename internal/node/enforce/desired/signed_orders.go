@@ -93,7 +93,7 @@ func (p *Plan) applyMode(o order) error {
 	case err != nil:
 		return api.Errorf(api.BadRequest, "%s: %v", o.at, err)
 	default:
-		next = p.Modes.Edit(map[identity.Service]*policy.Mode{service: mode})
+		next = p.Modes.Overruled([]identity.Service{service}).Edit(map[identity.Service]*policy.Mode{service: mode})
 	}
 	if len(next.Own) > state.MaxModes {
 		return api.Errorf(api.BadRequest, "%d services with a mode of their own, limit %d", len(next.Own), state.MaxModes)

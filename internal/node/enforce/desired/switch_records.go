@@ -74,8 +74,8 @@ type modeRecord struct {
 	mode   *policy.Mode     // nil: none is set
 	masked gossip.Timestamp // of the switch that covers it; 0: it is not a mask
 
-	// automatic means that a response to an alert set it. The switch covers it even if it is later, because its node
-	// cannot have known of the switch.
+	// automatic means that a response of an earlier release set it. The switch covers it even if it is later, because its
+	// node cannot have known of the switch.
 	automatic bool
 }
 
@@ -112,9 +112,6 @@ func (r modeRecord) encode(key string) []byte {
 		order.Name = key
 	}
 	switch {
-	case r.masked == 0 && r.automatic:
-		order.Mode = word
-		return append([]byte(automaticPrefix), order.Text()...)
 	case r.masked == 0 && r.mode != nil:
 		return []byte(word)
 	case r.masked == 0: // not a deletion, which would expire immediately because of its old timestamp

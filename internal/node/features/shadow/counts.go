@@ -32,6 +32,7 @@ type use struct {
 	Evidence *store.Evidence    `json:",omitempty"` // of a shadow
 	Selected []identity.Service `json:",omitempty"` // services with a running workload that a shadow selects
 	Started  []identity.Service `json:",omitempty"` // of these, those that were seen starting since it was applied
+	Held     []string           `json:",omitempty"` // why the automatic promotion of a shadow with enough evidence waits
 }
 
 // Counts has the rule counters and the shadow evidence of a set of nodes. Nodes that have another version of a
@@ -180,6 +181,9 @@ func (tr *Tracker) localCounts(_ context.Context, q countsRequest) (nodeCounts, 
 		if ref.Shadow {
 			if e := tr.shadows.copyOf(ref); e != nil && e.Text == texts[key] {
 				out.Used[key] = tr.shadowUse(e, selected[ref])
+				if e.After > 0 {
+					out.Used[key].Held = tr.holdOf(ref).reasons
+				}
 			}
 			continue
 		}

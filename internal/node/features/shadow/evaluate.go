@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net/netip"
 	"path"
+	"slices"
 	"sync"
 	"time"
 
@@ -258,7 +259,7 @@ func (c *Counts) Shadow(ref store.PolicyRef) *api.Shadow {
 		Refused: e.Refused,
 		Beyond:  e.Beyond,
 		After:   e.After,
-		Missing: append(c.unproven(refs, 0), c.stillDenied(c.policies, refs, nil)...),
+		Missing: slices.Concat(c.unproven(refs, 0), c.stillDenied(c.policies, refs, nil), c.used[ref.StoreKey()].Held),
 	}
 	for _, x := range e.Edges {
 		row := api.ShadowEdge{

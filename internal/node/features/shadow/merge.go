@@ -28,6 +28,7 @@ func (u *use) add(o *use) {
 	}
 	u.Selected = union(u.Selected, o.Selected...)
 	u.Started = union(u.Started, o.Started...)
+	u.Held = union(u.Held, o.Held...)
 }
 
 // commonSince returns the later start of two pieces of evidence. If only one has selected workloads, its start counts.

@@ -3,7 +3,6 @@ package shadow
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -19,7 +18,6 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/desired"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/store"
 	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
-	"github.com/bulkhead-firewall/bulkhead/internal/text/count"
 )
 
 const (
@@ -76,24 +74,7 @@ func (tr *Tracker) promoteArmed(ctx context.Context) {
 		return
 	}
 	tr.PreparePromotion(ctx)
-	for _, ref := range armed {
-		err := tr.desired.Update(ctx, desired.CauseEvidence, func(p *desired.Plan) error {
-			e := tr.shadows.copyOf(ref)
-			if e == nil || e.After == 0 || tr.desired.PendingRow() != nil {
-				return desired.ErrSkip
-			}
-			if missing := tr.missing(p.Before, []store.PolicyRef{ref}, e.After); len(missing) > 0 {
-				return desired.ErrSkip
-			}
-			passed, _, _ := tr.prepared.Load().Totals(ref)
-			p.Cause += " of " + count.Of(passed, "connection", "connections")
-			return p.Promote(ref.Key)
-		})
-		if errors.Is(err, desired.ErrSkip) {
-			continue
-		}
-		tr.health.WarnIf("promote "+ref.StoreKey(), err != nil, "%s has enough evidence but cannot be enforced: %v", ref, err)
-	}
+	tr.promoteJudged(ctx, armed)
 }
 
 // armed lists the shadows that await automatic promotion.

@@ -44,6 +44,8 @@ type Tracker struct {
 	handover *handover
 	counts   *fanout.Call[countsRequest, nodeCounts]
 	prepared atomic.Pointer[Counts] // of all nodes, for the next promotion
+	apply    desired.ApplyJudged
+	holds    atomic.Pointer[holds]
 }
 
 // New creates the Tracker.

@@ -6,6 +6,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/resolve"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/effect"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -25,7 +26,7 @@ func (c transition) resultingModes() (out []api.RecordedEdit) {
 	}
 	slices.SortFunc(services, resolve.CompareServices)
 	for _, s := range slices.Compact(services) {
-		if s.Name != "" {
+		if s.Name != "" && !state.IsMembership(s) {
 			out = appendEdit(out, api.EditMode, s, before.Of(s).String(), after.Of(s).String())
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/directory"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/apirow"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/change"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/impact"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/detect/alerting"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/desired"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/learn/observe"
@@ -53,6 +54,28 @@ func (q *Service) Apply(ctx context.Context, r api.ApplyRequest) (api.ApplyResul
 	}
 	out.Warnings = append(out.Warnings, q.switchWarnings(ctx, r)...)
 	return out, nil
+}
+
+// ApplyJudged implements [desired.ApplyJudged].
+func (q *Service) ApplyJudged(ctx context.Context, c desired.OwnChange) (unintended []api.Consequence, _ error) {
+	p, err := q.Desired.PlanOwn(c)
+	if err != nil {
+		return nil, err
+	}
+	survey := q.surveyFor(ctx, p)
+	admits := func(p *desired.Plan) bool {
+		ev := q.Evidence(survey)
+		preview := impact.Of(&p.Plan, ev, "")
+		unintended = impact.MarkFor(&preview, c.Intent, ev.View)
+		return len(unintended) == 0
+	}
+	if !admits(p) || c.DryRun {
+		return unintended, nil
+	}
+
+	// The plan is judged again under the lock. A token would not do: it expires with each call of a scan, accepted or not.
+	err = q.Desired.ApplyOwn(ctx, c, admits)
+	return unintended, err
 }
 
 // tokenCheck returns the function that verifies the token of a request under the change lock. The edges are evaluated
@@ -116,7 +139,10 @@ func (q *Service) SetMode(ctx context.Context, want api.ServiceMode) (api.Servic
 	}
 	r := api.ApplyRequest{Mode: want.Mode, Services: []string{want.Service}, Token: want.Token}
 	preview := q.previewMode(ctx, r)
+	words := directory.WordsOf(q.Index.View())
+	var unintended []string
 	if want.Token == "" { // the caller has seen no preview
+		unintended = impact.AlsoWarning(impact.Mark(&preview, r, q.Index.View()), words.End)
 		preview.Warnings = slices.Concat(preview.Warnings, preview.Incomplete, preview.Risks)
 	}
 	result, writes, err := q.Desired.Apply(ctx, r, q.tokenCheck(r))
@@ -139,8 +165,7 @@ func (q *Service) SetMode(ctx context.Context, want api.ServiceMode) (api.Servic
 			}
 		}
 	}
-	out.Warnings = slices.Concat(result.Warnings, out.Warnings, preview.Warnings, q.switchWarnings(ctx, r))
-	words := directory.WordsOf(q.Index.View())
+	out.Warnings = slices.Concat(unintended, result.Warnings, out.Warnings, preview.Warnings, q.switchWarnings(ctx, r))
 	for _, b := range preview.Breaks {
 		b.Client, b.Server = words.End(b.Client), words.End(b.Server)
 		out.Warnings = append(out.Warnings, fmt.Sprintf("%s was seen and is denied now: %s", apirow.NameOfRow(&b.Edge), b.Reason))
@@ -150,12 +175,15 @@ func (q *Service) SetMode(ctx context.Context, want api.ServiceMode) (api.Servic
 
 // previewMode previews a change of mode, without the errors and warnings that applying it reports.
 func (q *Service) previewMode(ctx context.Context, r api.ApplyRequest) api.Preview {
-	if r.Mode != policy.Enforce.String() && r.Mode != api.ModeDefault {
-		return api.Preview{} // other modes block nothing, and a preview would delay an urgent change
+	if desired.IsSwitch(r) {
+		return api.Preview{}
 	}
 	p, err := q.Desired.DryRun(r, "")
 	if err != nil {
 		return api.Preview{}
+	}
+	if r.Mode != policy.Enforce.String() && r.Mode != api.ModeDefault {
+		return impact.OfModes(&p.Plan) // other modes block nothing, and the edges would delay an urgent change
 	}
 	p.Result.Warnings = nil
 	return q.previewPlan(ctx, p)

@@ -24,6 +24,7 @@ func (q *Service) Preview(ctx context.Context, r api.ApplyRequest) (api.Preview,
 		return api.Preview{}, err
 	}
 	out := q.previewPlan(ctx, p)
+	impact.Mark(&out, r, q.Index.View())
 	out.Reversal = p.Reversal
 	out.Effect = impact.Permissions(&p.Plan, q.Index.View())
 	if r.Kubernetes {
@@ -41,14 +42,19 @@ func (q *Service) Preview(ctx context.Context, r api.ApplyRequest) (api.Preview,
 	return out, nil
 }
 
-// previewPlan queries the other nodes only if the plan can deny something, because other changes may be urgent.
 func (q *Service) previewPlan(ctx context.Context, p *desired.Plan) api.Preview {
-	var survey *impact.Evidence
-	if impact.CanDeny(&p.Plan) {
-		survey = q.survey(ctx, restrictsLookups(p.Base().With(p.After, p.Modes)))
-		survey.Planned = q.plannedFor(p, survey.Planned)
+	return impact.Of(&p.Plan, q.Evidence(q.surveyFor(ctx, p)), api.NamespaceOf(ctx))
+}
+
+// surveyFor queries the other nodes only if a plan can deny something, because other changes may be urgent. Otherwise it
+// returns nil.
+func (q *Service) surveyFor(ctx context.Context, p *desired.Plan) *impact.Evidence {
+	if !impact.CanDeny(&p.Plan) {
+		return nil
 	}
-	return impact.Of(&p.Plan, q.Evidence(survey), api.NamespaceOf(ctx))
+	survey := q.survey(ctx, restrictsLookups(p.Base().With(p.After, p.Modes)))
+	survey.Planned = q.plannedFor(p, survey.Planned)
+	return survey
 }
 
 // plannedFor returns the calls without traffic whose permission a plan must not take unasked, given those that have an edge.

@@ -95,8 +95,13 @@ func (w *Webhook) effects(ctx context.Context, c *request, p *change.Plan, would
 	if len(p.Diff)+len(p.Result.Modes) == 0 {
 		return nil
 	}
-	var out []string
 	survey, current := w.surveys.recent(ctx)
+	return w.describe(c, p, survey, current, would)
+}
+
+// describe is [Webhook.effects] for a given survey, which may not be current.
+func (w *Webhook) describe(c *request, p *change.Plan, survey *impact.Evidence, current bool, would string) []string {
+	var out []string
 	switch {
 	case !current:
 		out = append(out, "this preview is incomplete: some nodes did not report their recent connections in time; "+previewHint)
@@ -106,6 +111,14 @@ func (w *Webhook) effects(ctx context.Context, c *request, p *change.Plan, would
 	evidence := w.query.Evidence(survey)
 	evidence.Unread = nil // it names nodes, which the author may not be allowed to see
 	shown := impact.Of(p, evidence, c.namespace())
+
+	// The other unintended consequences lead the lists that follow.
+	var others []string
+	for _, x := range impact.Unlisted(impact.Mark(&shown, c.asRequest(), evidence.View)) {
+		others = append(others, would+" also "+x.Text)
+	}
+	out = append(out, limited(others, maxOthers, "consequences")...)
+
 	newDenials := slices.DeleteFunc(shown.Denies, func(r api.PreviewRow) bool { return r.Already })
 	denied := w.edges(shown.Breaks, would+" deny %s")
 	denied = append(denied, w.edges(newDenials, would+" deny %s in mode enforce")...)
@@ -114,6 +127,14 @@ func (w *Webhook) effects(ctx context.Context, c *request, p *change.Plan, would
 	out = append(out, limited(shown.Risks, maxOthers, "risks")...)
 	out = append(out, limited(shown.Warnings, maxOthers, "warnings")...)
 	return append(out, limited(allowed, maxOthers, "allowed calls")...)
+}
+
+// asRequest returns a request with the same intent. A Namespace states modes, and any other object a policy.
+func (c *request) asRequest() api.ApplyRequest {
+	if c.object.Kind == live.Namespaces {
+		return api.ApplyRequest{ModeLabels: []api.ModeLabel{{Namespace: c.object.Name}}}
+	}
+	return api.ApplyRequest{}
 }
 
 // edges describes rows, the busiest first.

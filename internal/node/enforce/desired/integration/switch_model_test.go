@@ -279,7 +279,7 @@ func TestJoinWithSwitch(t *testing.T) {
 	}
 }
 
-// The switch covers a later automatic response of a node that was cut off, and lifting it uncovers the response.
+// The switch covers a later automatic response of an earlier release that was cut off, and lifting it uncovers the response.
 func TestSwitchCoversLaterResponse(t *testing.T) {
 	t.Parallel()
 	w := &switchWorld{t: t, now: time.Now(), model: switchModel{modes: map[string]string{"shop/a": "enforce"}, on: true}}
@@ -287,10 +287,13 @@ func TestSwitchCoversLaterResponse(t *testing.T) {
 	w.nodes = []*modelNode{a, b}
 	applyRequest(t, a.Node, api.ApplyRequest{Mode: "learn", Services: []string{"*"}})
 	w.now = w.now.Add(time.Second)
-	automatic := func(p *desired.Plan) error { p.Automatic = true; return nil }
-	if _, _, err := b.Desired.Apply(t.Context(), api.ApplyRequest{Mode: "enforce", Services: []string{"shop/a"}}, automatic); err != nil {
+	order := sign.Order{Kind: sign.KindMode, Namespace: "shop", Name: "a", Mode: "enforce"}
+	rec, err := b.keys.Draft(desired.ClassMode, "shop/a", append([]byte("# set by an automatic response\n"), order.Text()...))
+	if err != nil {
 		t.Fatal(err)
 	}
+	b.Publish([]gossip.Record{rec})
+	b.follow(t)
 	if got := earlierRelease(t, b.keys, "shop/a"); got != "enforce" {
 		t.Errorf("an earlier release reads the response as %s", got)
 	}
