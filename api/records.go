@@ -133,6 +133,7 @@ const (
 	GapDisk       = "disk"       // the disk was full or failed
 	GapDamaged    = "damaged"    // a file is damaged or missing
 	GapClock      = "clock"      // the clock was set from one end of the period to the other
+	GapRefused    = "refused"    // only in an export: the receiver did not take all rows
 )
 
 // Records returns a page of the recorded history.

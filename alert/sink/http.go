@@ -10,9 +10,10 @@ import (
 	"io"
 	"maps"
 	"net/http"
-	"net/url"
 	"os"
 	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/text/secret"
 )
 
 const (
@@ -50,33 +51,16 @@ type poster struct {
 	cfg    Config
 	path   string       // API path, appended to the configured URL
 	client *http.Client // nil until the first request, and after a connection error
+	mask   secret.Mask  // of the last request, for anything that quotes its response
 }
 
 // target returns the URL to post to. A URL that is a secret, such as Slack's, is read from its file each time.
 func (p *poster) target() (string, error) {
-	to := p.cfg.URL
-	if file, err := url.Parse(to); err == nil && file.Scheme == "file" {
-		text, err := os.ReadFile(file.Path)
-		if err != nil {
-			return "", err
-		}
-		to = string(bytes.TrimSpace(text))
-		if !isHTTPURL(to) {
-			return "", fmt.Errorf("%s: want one URL that begins with http:// or https://", file.Path)
-		}
-	}
-	if p.path != "" {
+	to, err := secret.Resolve(p.cfg.URL)
+	if err == nil && p.path != "" {
 		to = withAPIPath(to, p.path)
 	}
-	return to, nil
-}
-
-func isHTTPURL(text string) bool {
-	u, err := url.Parse(text)
-	if err != nil || u.Hostname() == "" {
-		return false
-	}
-	return u.Scheme == "http" || u.Scheme == "https"
+	return to, err
 }
 
 // httpClient returns a client that does not follow redirects, because they may change the request, and send it to a URL
@@ -111,7 +95,7 @@ func (p *poster) post(ctx context.Context, contentType string, body []byte, head
 	}
 	r, err := http.NewRequestWithContext(ctx, http.MethodPost, to, bytes.NewReader(body))
 	if err != nil {
-		return nil, withoutURL(err)
+		return nil, p.describe(err)
 	}
 	maps.Copy(r.Header, header)
 	r.Header.Set("Content-Type", contentType)
@@ -119,30 +103,27 @@ func (p *poster) post(ctx context.Context, contentType string, body []byte, head
 	if err := p.cfg.addHeaders(r.Header); err != nil {
 		return nil, err
 	}
+	p.mask = secret.Of(r, p.cfg.URL)
 	response, err := p.client.Do(r)
 	if err != nil {
 		_ = p.Close()
-		return nil, withoutURL(err)
+		return nil, p.describe(err)
 	}
 	defer response.Body.Close()
 	text, err := io.ReadAll(io.LimitReader(response.Body, maxResponse))
 	if err != nil {
 		_ = p.Close()
-		return nil, withoutURL(err)
+		return nil, p.describe(err)
 	}
-	return text, checkStatus(response, text)
+	return text, checkStatus(response, text, p.mask)
 }
 
-// withoutURL removes the request URL from an error, because the URL may contain a secret.
-func withoutURL(err error) error {
+// describe returns an error of the client without the secrets of the request.
+func (p *poster) describe(err error) error {
 	if errors.Is(err, context.DeadlineExceeded) {
 		return fmt.Errorf("the receiver did not respond within %v", sendTimeout)
 	}
-	var u *url.Error
-	if errors.As(err, &u) {
-		return u.Err
-	}
-	return err
+	return p.mask.Error(err)
 }
 
 // Close closes the idle connections. The next request opens a new one.

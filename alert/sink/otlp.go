@@ -39,7 +39,7 @@ func (s *otlpSink) export(ctx context.Context, request *collector.ExportLogsServ
 	}
 	var response collector.ExportLogsServiceResponse
 	if proto.Unmarshal(text, &response) == nil && response.PartialSuccess.GetRejectedLogRecords() > 0 {
-		return fmt.Errorf("%w: %s", ErrRejected, response.PartialSuccess.ErrorMessage)
+		return fmt.Errorf("%w: %s", ErrRejected, excerpt(response.PartialSuccess.ErrorMessage, s.mask))
 	}
 	return nil
 }
@@ -74,13 +74,17 @@ func (m *Message) otlp() *collector.ExportLogsServiceRequest {
 	if m.Port != 0 {
 		record.Attributes = append(record.Attributes, number("destination.port", int64(m.Port)))
 	}
-	return logsRequest(m.Node, m.Version, "alert", record)
+	return logsRequest(m.Node, m.Version, "alert", "", record)
 }
 
-func logsRequest(node, version, scope string, records ...*logs.LogRecord) *collector.ExportLogsServiceRequest {
+// logsRequest returns a request for one stream. Loki identifies a stream by the attributes of the service, and refuses
+// records that are far behind the newest one of their stream.
+func logsRequest(node, version, scope, namespace string, records ...*logs.LogRecord) *collector.ExportLogsServiceRequest {
 	return &collector.ExportLogsServiceRequest{ResourceLogs: []*logs.ResourceLogs{{
 		Resource: &resource.Resource{Attributes: attributes(
 			"service.name", "bulkheadd",
+			"service.namespace", namespace,
+			"service.instance.id", node,
 			"service.version", version,
 			"host.name", node,
 		)},

@@ -2,6 +2,7 @@ package sink
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -13,19 +14,19 @@ import (
 )
 
 // DeliverRows posts rows of the history as JSON lines. Each row is a JSON object without a line end.
-func (w *webhookSink) DeliverRows(ctx context.Context, _, _ string, rows [][]byte) error {
+func (w *webhookSink) DeliverRows(ctx context.Context, _, _, _ string, rows [][]byte) error {
 	body := append(bytes.Join(rows, []byte("\n")), '\n')
 	sum := sha256.Sum256(body) // a receiver may discard a message whose ID it knows
 	return w.postSigned(ctx, "rows_"+hex.EncodeToString(sum[:16]), "application/x-ndjson", body)
 }
 
 // DeliverRows sends a log record for each row of the history.
-func (s *otlpSink) DeliverRows(ctx context.Context, node, version string, rows [][]byte) error {
+func (s *otlpSink) DeliverRows(ctx context.Context, node, version, stream string, rows [][]byte) error {
 	records := make([]*logs.LogRecord, len(rows))
 	for i, row := range rows {
 		records[i] = rowRecord(row)
 	}
-	return s.export(ctx, logsRequest(node, version, "history", records...))
+	return s.export(ctx, logsRequest(node, version, "history", "bulkhead."+stream, records...))
 }
 
 // rowRecord returns a record whose body is the row, and whose attributes are the fields that alerts have too.
@@ -35,14 +36,22 @@ func rowRecord(row []byte) *logs.LogRecord {
 		Client, ClientWorkload, ClientIP string
 		Server, ServerWorkload, ServerIP string
 		Port                             int64
-		Time                             time.Time
+		Time, Last                       time.Time
 	}
 	_ = json.Unmarshal(row, &r) // a field of another type is still in the body
+
+	// A row is written at its end. A gap may report that rows were too old, so it must not be too old itself.
+	now := time.Now()
+	at := cmp.Or(r.Last, r.Time)
+	if r.Kind == "gaps" {
+		at = now
+	}
 	record := &logs.LogRecord{
-		TimeUnixNano:   uint64(r.Time.UnixNano()),
-		SeverityNumber: logs.SeverityNumber_SEVERITY_NUMBER_INFO,
-		EventName:      "bulkhead." + r.Kind,
-		Body:           text(string(row)),
+		TimeUnixNano:         uint64(at.UnixNano()),
+		ObservedTimeUnixNano: uint64(now.UnixNano()),
+		SeverityNumber:       logs.SeverityNumber_SEVERITY_NUMBER_INFO,
+		EventName:            "bulkhead." + r.Kind,
+		Body:                 text(string(row)),
 		Attributes: attributes(
 			"log.record.uid", r.ID,
 			"bulkhead.verdict", r.Verdict,

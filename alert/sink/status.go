@@ -4,9 +4,11 @@ import (
 	"fmt"
 	"net/http"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/secret"
 )
 
 const (
@@ -28,14 +30,15 @@ func (e *StatusError) Error() string { return "the receiver returned " + e.text 
 
 // checkStatus returns the error for an unsuccessful response. The error wraps ErrRejected if the
 // receiver considers the message invalid.
-func checkStatus(r *http.Response, body []byte) error {
+func checkStatus(r *http.Response, body []byte, mask secret.Mask) error {
 	if r.StatusCode/100 == 2 {
 		return nil
 	}
+	status := strings.TrimSpace(fmt.Sprint(r.StatusCode, " ", mask.Text(strings.TrimLeft(r.Status, "0123456789 "))))
 	err := &StatusError{
 		Code:       r.StatusCode,
 		RetryAfter: retryAfter(r.Header.Get("Retry-After"), time.Now()),
-		text:       quote.Text(r.Status) + ": " + quote.Text(string(body[:min(len(body), maxQuoted)])),
+		text:       quote.Text(status) + ": " + excerpt(string(body), mask),
 	}
 	switch r.StatusCode {
 	case http.StatusBadRequest, http.StatusRequestEntityTooLarge, http.StatusUnprocessableEntity:
@@ -44,6 +47,12 @@ func checkStatus(r *http.Response, body []byte) error {
 		err.RetryAfter = maxRetryAfter
 	}
 	return err
+}
+
+// excerpt returns the start of a receiver's text, for a message.
+func excerpt(text string, mask secret.Mask) string {
+	text = mask.Text(text)
+	return quote.Text(text[:min(len(text), maxQuoted)])
 }
 
 // retryAfter parses a Retry-After header, which is a number of seconds or a date.

@@ -2,6 +2,7 @@ package sink
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
 	"os"
@@ -19,7 +20,27 @@ func (w *webhookSink) Deliver(ctx context.Context, m *Message) error {
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrRejected, err)
 	}
-	return w.postSigned(ctx, m.ID, contentType, body)
+	err = w.postSigned(ctx, m.ID, contentType, body)
+
+	var status *StatusError
+	if errors.As(err, &status) && status.Code == http.StatusRequestEntityTooLarge {
+		if shorter := m.shortened(); shorter != nil {
+			return w.Deliver(ctx, shorter)
+		}
+	}
+	return err
+}
+
+// shortened returns a copy of a message with half of its connections and frames, or nil if it has none.
+func (m *Message) shortened() *Message {
+	if m.Details == nil || len(m.Details.Edges)+len(m.Details.Frames) == 0 {
+		return nil
+	}
+	out, d := *m, *m.Details
+	d.Edges, d.Frames = d.Edges[:len(d.Edges)/2], d.Frames[:len(d.Frames)/2]
+	d.More += len(m.Details.Edges) - len(d.Edges)
+	out.Details = &d
+	return &out
 }
 
 func (w *webhookSink) postSigned(ctx context.Context, id, contentType string, body []byte) error {

@@ -19,6 +19,7 @@ func TestInAmbientMesh(t *testing.T) {
 		{"Istio's namespace", nil, istio, true},
 		{"Istio's pod", istio, nil, true},
 		{"a pod that opts out of Istio", optOut, istio, false},
+		{"a pod with a sidecar", identity.Labels{"security.istio.io/tlsMode": "istio"}, istio, false},
 		{"Cilium's namespace", optOut, cilium, true},
 		{"Cilium's label on a pod", cilium, nil, false},
 	} {

@@ -64,6 +64,18 @@ func (g *Groups) search(root, dir, first string, level int) {
 			g.Containers = appendIfUsed(g.Containers, root+child)
 		case level < MaxLevel && (hasNode || !isUnit):
 			g.search(root, child, first, level+1)
+		case level < MaxLevel:
+			g.searchUnit(root + child)
+		}
+	}
+}
+
+// searchUnit adds the container of a unit that Quadlet has generated. Its other processes belong to the node.
+func (g *Groups) searchUnit(dir string) {
+	entries, _ := os.ReadDir(dir) // as in search
+	for _, e := range entries {
+		if strings.HasPrefix(e.Name(), "libpod-payload-") && container.MatchString(e.Name()) {
+			g.Containers = appendIfUsed(g.Containers, path.Join(dir, e.Name()))
 		}
 	}
 }

@@ -22,6 +22,10 @@ func TestSearch(t *testing.T) {
 			pods:       []string{"/kubelet.slice/kubelet-kubepods.slice"},
 			containers: []string{"/machine.slice/libpod-" + id + ".scope", "/system.slice/docker-" + id + ".scope"},
 		},
+		{
+			name: "Quadlet", first: "/init.scope", others: []string{"/system.slice/web.service/runtime"},
+			containers: []string{"/system.slice/web.service/libpod-payload-" + id},
+		},
 		{name: "the node is a container", first: "/docker/" + id + "/init.scope", pods: []string{"/docker/" + id + "/kubepods.slice"}},
 		{name: "unused beside cgroup v1", first: "/", empty: "/kubepods", others: []string{"/kubepods"}},
 	} {

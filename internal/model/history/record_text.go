@@ -20,6 +20,7 @@ var gapReasons = map[string]string{
 	api.GapFolded:     "too many ports or peers, so some are summed",
 	api.GapDisk:       "the disk was full or failed",
 	api.GapDamaged:    "a file of the history is damaged or missing",
+	api.GapRefused:    "the receiver of the export refused rows",
 	api.GapClock:      "the clock was changed",
 }
 

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"maps"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -40,6 +41,8 @@ type rig struct {
 	status func(rows int) int
 	got    []string          // the client or the reason of each accepted row
 	ids    map[string]string // the same for all offered rows, by ID
+
+	resource map[string]string // the attributes of the last OTLP request
 }
 
 func newRig(t *testing.T, kind string) *rig {
@@ -70,7 +73,10 @@ func (r *rig) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 	if req.URL.Path == "/v1/logs" {
 		var logs collector.ExportLogsServiceRequest
 		r.check(proto.Unmarshal(body, &logs))
-		lines = nil
+		lines, r.resource = nil, map[string]string{}
+		for _, a := range logs.ResourceLogs[0].Resource.Attributes {
+			r.resource[a.Key] = a.Value.GetStringValue()
+		}
 		for _, l := range logs.ResourceLogs[0].ScopeLogs[0].LogRecords {
 			lines = append(lines, []byte(l.Body.GetStringValue()))
 		}
@@ -125,22 +131,73 @@ func (r *rig) warns(text string) bool {
 func always(status int) func(int) int { return func(int) int { return status } }
 
 func TestRowsSurviveFailuresAndRestarts(t *testing.T) {
-	for _, kind := range []string{sink.Webhook, sink.OTLP} {
+	for kind, failures := range map[string][]int{sink.Webhook: {503, 500, 404, 400}, sink.OTLP: {503, 429, 404, 401}} {
 		r := newRig(t, kind)
 		r.write("a", "b")
 		r.sends(always(200), "a b")
 		r.write("c")
 		r.write("d")
-		r.sends(always(503), "")
-		r.sends(always(400), "")
+		for _, status := range failures {
+			r.sends(always(status), "")
+		}
 		if !r.warns("cannot be exported") {
 			t.Errorf("%s: no warning during the outage", kind)
 		}
 		r.sends(always(200), "c d")
 		r.sends(always(200), "")
+		maps.DeleteFunc(r.ids, func(_, row string) bool { return row == api.GapRefused })
 		if len(r.ids) != 4 || r.warns("cannot be exported") {
 			t.Errorf("%s: the IDs are %v; want one for each row, and no warning", kind, r.ids)
 		}
+	}
+}
+
+func TestRefusedRowsBecomeAGap(t *testing.T) {
+	for _, c := range []struct {
+		kind   string
+		status int
+	}{{sink.Webhook, 400}, {sink.Webhook, 422}, {sink.OTLP, 400}, {sink.OTLP, 500}} {
+		r := newRig(t, c.kind)
+		r.write("old", "older")
+		r.write("new")
+		refusals := 0
+		r.sends(func(rows int) int {
+			if rows == 1 {
+				return 200
+			}
+			refusals++
+			return c.status
+		}, "refused new")
+		if refusals != 1 || !r.warns("up to 2 were dropped") {
+			t.Errorf("%v: the rows were sent %d times; want once, and a warning", c, refusals)
+		}
+	}
+}
+
+func TestOTLPRepeatsNoRefusedRows(t *testing.T) {
+	r := newRig(t, sink.OTLP)
+	r.write("a", "b")
+	r.write("c", "d")
+	for _, status := range []int{400, 401} {
+		batches := 0
+		r.sends(func(rows int) int {
+			batches += rows / 2
+			return status
+		}, "")
+		if batches != 1 {
+			t.Errorf("%d: %d batches were sent, want one", status, batches)
+		}
+		r.sends(func(rows int) int { return map[bool]int{true: 503, false: 200}[rows == 2] }, map[int]string{400: "refused"}[status])
+	}
+	r.sends(always(200), "c d")
+}
+
+func TestOTLPStreams(t *testing.T) {
+	r := newRig(t, sink.OTLP)
+	r.write("a")
+	r.sends(always(200), "a")
+	if got := r.resource["service.namespace"] + " " + r.resource["service.instance.id"]; got != "bulkhead.calls a" {
+		t.Errorf("the stream is %q, want that of the folder and the node", got)
 	}
 }
 
@@ -149,9 +206,12 @@ func TestLargeBatchIsSplit(t *testing.T) {
 	r.write("a", "b", "c", "d", "e")
 	r.sends(func(rows int) int { return map[bool]int{true: 413, false: 200}[rows > 2] }, "a b c d e")
 	r.write("huge")
-	r.sends(always(413), "")
 	r.write("f")
-	r.sends(always(200), "f")
+	requests := 0
+	r.sends(func(int) int {
+		requests++
+		return map[bool]int{true: 413, false: 200}[requests == 1]
+	}, "refused f")
 	if !r.warns("refused rows") {
 		t.Error("no warning for the refused row")
 	}

@@ -19,57 +19,71 @@ import (
 type position struct {
 	rowfile.Cursor
 	Last time.Time `json:"last"` // the latest time in those rows
+
+	Owed json.RawMessage `json:"owed,omitempty"` // a gap for refused rows, which is not delivered yet
 }
 
 // requestSize is the number of bytes from which no further batch is added to a request.
 const requestSize = 256 << 10
 
-// pending returns the rows of the next request, and the position after them.
-func (x *Exporter) pending(stream record.Stream, p position) (all [][]byte, end position) {
-	for size := 0; size < requestSize; {
-		rows, next, found := x.after(stream, p)
-		if !found {
-			break
-		}
-		all, p = append(all, rows...), next
-		for _, row := range rows {
-			size += len(row)
-		}
-	}
-	return all, p
+// batch has consecutive rows of a stream.
+type batch struct {
+	rowfile.Span
+	rows [][]byte
+	end  position
 }
 
-// after returns the batch that follows a position. Rows that have expired or are damaged become a gap.
-func (x *Exporter) after(stream record.Stream, p position) (rows [][]byte, next position, found bool) {
-	node := x.env.Config.Node
-	prefix := node + "/" + stream.Name + "/"
-	gap := func(id, reason string, first, last time.Time) [][]byte {
-		g := api.Gap{Time: first, Last: last, Node: node, Reason: reason}
-		if stream.Kind != api.RecordGaps {
-			g.Affects = stream.Kind
+// pending returns the rows of the next request. They are from one file, so old rows are refused without recent ones.
+func (x *Exporter) pending(stream record.Stream, p position) batch {
+	all := x.after(stream, p)
+	for size, last := 0, all; len(last.rows) > 0; {
+		for _, row := range last.rows {
+			size += len(row)
 		}
-		line, _ := json.Marshal(g) // it has only plain values
-		return [][]byte{identified(line, prefix+id, api.RecordGaps)}
+		if size >= requestSize {
+			break
+		}
+		if last = x.after(stream, all.end); len(last.rows) == 0 || last.end.File != all.end.File {
+			break
+		}
+		all.First, all.Last = ordered.Earlier(all.First, last.First), ordered.Later(all.Last, last.Last)
+		all.rows, all.end = append(all.rows, last.rows...), last.end
 	}
+	return all
+}
 
+// after returns the stored batch that follows a position, if any. Rows that have expired or are damaged become a gap.
+func (x *Exporter) after(stream record.Stream, p position) batch {
 	// Reading comes first, so that a concurrent removal cannot go unnoticed. Its time is rounded to seconds.
 	chunk, err := stream.After(p.Cursor)
 	if removed := stream.RemovedUntil(); removed.Sub(p.Last) > time.Second {
-		first := cmp.Or(p.Last, time.Unix(0, 0).UTC())
-		return gap(fmt.Sprint("expired-", removed.Unix()), api.GapExpired, first, removed), position{p.Cursor, removed}, true
+		g := api.Gap{Time: cmp.Or(p.Last, time.Unix(0, 0).UTC()), Last: removed, Reason: api.GapExpired}
+		row := x.gapRow(stream, fmt.Sprint("expired-", removed.Unix()), g)
+		return batch{rowfile.Span{First: g.Time, Last: g.Last}, [][]byte{row}, position{Cursor: p.Cursor, Last: removed}}
 	}
 	if errors.Is(err, io.EOF) {
-		return nil, p, false
+		return batch{end: p}
 	}
 
-	next = position{chunk.Next, ordered.Later(p.Last, chunk.Last)}
+	b := batch{Span: chunk.Span, end: position{Cursor: chunk.Next, Last: ordered.Later(p.Last, chunk.Last)}}
 	if err != nil {
-		return gap(chunk.ID, api.GapDamaged, chunk.First, chunk.Last), next, true
+		b.rows = [][]byte{x.gapRow(stream, chunk.ID, api.Gap{Time: chunk.First, Last: chunk.Last, Reason: api.GapDamaged})}
+		return b
 	}
 	for line := range bytes.Lines(chunk.Lines) {
-		rows = append(rows, identified(line, fmt.Sprintf("%s%s/%d", prefix, chunk.ID, len(rows)), stream.Kind))
+		b.rows = append(b.rows, identified(line, fmt.Sprintf("%s/%s/%s/%d", x.env.Config.Node, stream.Name, chunk.ID, len(b.rows)), stream.Kind))
 	}
-	return rows, next, true
+	return b
+}
+
+// gapRow returns the row of a gap in a stream.
+func (x *Exporter) gapRow(stream record.Stream, id string, g api.Gap) []byte {
+	g.Node = x.env.Config.Node
+	if stream.Kind != api.RecordGaps {
+		g.Affects = stream.Kind
+	}
+	line, _ := json.Marshal(g) // it has only plain values
+	return identified(line, g.Node+"/"+stream.Name+"/"+id, api.RecordGaps)
 }
 
 // identified inserts the fields id and kind at the start of a JSON object.

@@ -9,16 +9,15 @@ import (
 	"io/fs"
 	"maps"
 	"math/rand/v2"
-	"net/http"
 	"os"
 	"path/filepath"
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/alert/sink"
+	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/aligned"
 	"github.com/bulkhead-firewall/bulkhead/internal/files/atomicfile"
-	"github.com/bulkhead-firewall/bulkhead/internal/text/count"
-	"github.com/bulkhead-firewall/bulkhead/internal/version"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/learn/record"
 )
 
 const (
@@ -31,7 +30,7 @@ const (
 
 // rowSink is a [sink.Sink] that accepts rows of the history.
 type rowSink interface {
-	DeliverRows(ctx context.Context, node, version string, rows [][]byte) error
+	DeliverRows(ctx context.Context, node, version, stream string, rows [][]byte) error
 	Close() error
 }
 
@@ -42,7 +41,10 @@ type sender struct {
 	receiver  string              // for messages; the URL may be secret
 	file      string              // that stores positions
 	positions map[string]position // by stream
-	refused   int                 // batches with rows that the receiver will never have
+	otlp      bool
+
+	refused       int  // rows that the receiver may never have
+	misconfigured bool // see send
 }
 
 func (x *Exporter) newSender(cfg sink.Config) (*sender, error) {
@@ -56,7 +58,8 @@ func (x *Exporter) newSender(cfg sink.Config) (*sender, error) {
 	}
 	key := sha256.Sum256([]byte(cfg.Kind + " " + cfg.URL))
 	file := filepath.Join(x.env.Config.StateDir, "history", fmt.Sprintf("export-%x.json", key[:8]))
-	return &sender{Exporter: x, out: out, receiver: cfg.Kind + " " + cfg.Host(), file: file, positions: map[string]position{}}, nil
+	return &sender{Exporter: x, out: out, receiver: cfg.Kind + " " + cfg.Host(), file: file, positions: map[string]position{},
+		otlp: cfg.Kind == sink.OTLP}, nil
 }
 
 // run sends rows until stopping is closed, and then once more.
@@ -91,46 +94,37 @@ func (s *sender) catchUp(ctx context.Context) error {
 	for more := true; more; {
 		more = false
 		for _, stream := range s.streams {
-			rows, next := s.pending(stream, s.positions[stream.Name])
-			if len(rows) == 0 {
-				continue
-			}
-			if err := s.deliver(ctx, rows); err != nil {
+			sent, err := s.advance(ctx, stream)
+			if err != nil {
 				return err
 			}
-			s.positions[stream.Name], more = next, true
-			s.store()
+			more = more || sent
 		}
 	}
 	return nil
 }
 
-// deliver returns an error if the rows must be sent again. Unlike an alert, a batch that the receiver finds invalid is
-// kept, because a wrong URL or table would otherwise discard the whole history.
-func (s *sender) deliver(ctx context.Context, rows [][]byte) error {
-	err := s.out.DeliverRows(ctx, s.env.Config.Node, version.Release(), rows)
-	tooLarge := statusOf(err).Code == http.StatusRequestEntityTooLarge
-	partlyAccepted := errors.Is(err, sink.ErrRejected) && statusOf(err).Code == 0 // OTLP forbids a retry then
-	switch {
-	case tooLarge && len(rows) > 1:
-		if err := s.deliver(ctx, rows[:len(rows)/2]); err != nil {
-			return err
-		}
-		return s.deliver(ctx, rows[len(rows)/2:])
-	case tooLarge, partlyAccepted:
-		s.refused++
-		s.env.Health.Warn(s.file+" refused", fmt.Sprintf("%s refused rows of the history %s, which are not sent again: %v",
-			s.receiver, count.Of(s.refused, "time", "times"), err))
-		return nil
+// advance makes the next request of a stream, and reports whether there was one.
+func (s *sender) advance(ctx context.Context, stream record.Stream) (sent bool, err error) {
+	p := s.positions[stream.Name]
+	if p.Owed != nil {
+		err = s.send(ctx, api.RecordGaps, [][]byte{p.Owed})
+		p.Owed = nil
+	} else if b := s.pending(stream, p); len(b.rows) > 0 {
+		p, err = s.deliver(ctx, stream, b)
+	} else {
+		return false, nil
 	}
-	return err
-}
+	if err != nil {
+		return false, err
+	}
 
-// statusOf returns the HTTP response that caused an error, or the zero value.
-func statusOf(err error) *sink.StatusError {
-	status := &sink.StatusError{}
-	errors.As(err, &status)
-	return status
+	s.positions[stream.Name] = p
+	s.store()
+	if p.Owed != nil {
+		return s.advance(ctx, stream)
+	}
+	return true, nil
 }
 
 func (s *sender) load() {

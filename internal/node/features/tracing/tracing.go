@@ -26,6 +26,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/config"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/env"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/health"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/secret"
 	"github.com/bulkhead-firewall/bulkhead/internal/version"
 )
 
@@ -84,17 +85,17 @@ func sendSpans(ctx context.Context, client *http.Client, to string, spans *colle
 	}
 	r, err := http.NewRequestWithContext(ctx, http.MethodPost, to, bytes.NewReader(body))
 	if err != nil {
-		return err
+		return secret.Mask{}.Error(err)
 	}
 	r.Header.Set("Content-Type", "application/x-protobuf")
 	response, err := client.Do(r)
 	if err != nil {
-		return err
+		return secret.Of(r, to).Error(err)
 	}
 	defer response.Body.Close()
 	_, _ = io.CopyN(io.Discard, response.Body, 1<<16) // so that the connection can be used again
 	if response.StatusCode/100 != 2 {
-		return fmt.Errorf("the collector returned %s", response.Status)
+		return fmt.Errorf("the collector returned %d %s", response.StatusCode, http.StatusText(response.StatusCode))
 	}
 	return nil
 }
