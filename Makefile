@@ -223,7 +223,7 @@ history: ## open a namespace twice on a real cluster and replace the daemons; th
 	test/kube/chart.sh -tags e2e,faults -run TestHistoryOutlastsDaemons -v
 
 clickhouse: export PATH := $(PATH):$(CURDIR)/.cache/clickhouse:$(CURDIR)/.cache/duckdb/bin
-clickhouse: ## export the history to a ClickHouse server that is killed under traffic, and read its files with DuckDB (root)
+clickhouse: ## the history in ClickHouse: replace the server and all nodes under traffic, read ten million rows, and compare with DuckDB (root)
 	@scripts/need.sh demo
 	@command -v clickhouse-server >/dev/null || scripts/clickhouse.sh .cache/clickhouse
 	@command -v duckdb >/dev/null || micromamba create -y -q -p $(CURDIR)/.cache/duckdb -c conda-forge duckdb-cli || \

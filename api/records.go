@@ -32,6 +32,7 @@ type RecordQuery struct {
 	Port      uint16 `json:"port,omitempty"`      // for calls
 	Policy    string `json:"policy,omitempty"`    // for calls: NAME or NAMESPACE/NAME
 	Sum       bool   `json:"sum,omitempty"`       // for the calls of one node: sum the rows that differ only in time, and omit changes
+	Removed   bool   `json:"removed,omitempty"`   // with Sum: the calls of all removed nodes instead
 	Texts     bool   `json:"texts,omitempty"`     // for changes: include the texts of policies
 
 	Limit  int       `json:"limit,omitempty"`  // rows of a page, which only rows with equal times exceed; default and maximum 5,000
@@ -46,6 +47,9 @@ type Records struct {
 	Protection []ProtectionPeriod `json:"protection,omitempty"` // periods with equal values may overlap
 	Gaps       []Gap              `json:"gaps,omitempty"`       // in the requested kind; later pages may add some
 	Next       time.Time          `json:"next,omitzero"`        // zero on the last page; earlier pages may be short or empty
+
+	Removed []string  `json:"removed,omitempty"` // the nodes of Protection and Gaps that are no longer in the cluster
+	Oldest  time.Time `json:"oldest,omitzero"`   // only between nodes: the time from which the sender has rows
 }
 
 // RecordedChange is a change of policies, modes, the emergency switch or a quarantine, as one node applied it.
@@ -98,7 +102,7 @@ type ProtectionPeriod struct {
 	Time     time.Time `json:"time"`
 	Last     time.Time `json:"last"`
 	Node     string    `json:"node"`
-	Workload string    `json:"workload"` // namespace/name
+	Workload string    `json:"workload"` // namespace/name; empty in the summary of a removed node
 	Service  string    `json:"service"`
 	Protection
 	Mode    string `json:"mode,omitempty"`
@@ -116,8 +120,10 @@ type Gap struct {
 	Reason   string    `json:"reason"`             // one of the Gap constants
 	Affects  string    `json:"affects,omitempty"`  // the kind of rows; empty for all
 	Workload string    `json:"workload,omitempty"` // empty for all
-	Service  string    `json:"service,omitempty"`  // of Workload
+	Service  string    `json:"service,omitempty"`  // of Workload, or else one that ran on a removed node
 	Count    uint64    `json:"count,omitempty"`    // of the lost or folded records, if known
+
+	OtherNodes int `json:"otherNodes,omitempty"` // the number of further removed nodes whose gaps it includes
 }
 
 // The values of Gap.Reason.
@@ -133,6 +139,7 @@ const (
 	GapDisk       = "disk"       // the disk was full or failed
 	GapDamaged    = "damaged"    // a file is damaged or missing
 	GapClock      = "clock"      // the clock was set from one end of the period to the other
+	GapRemoved    = "removed"    // the node was removed, and no store has these rows
 	GapRefused    = "refused"    // only in an export: the receiver did not take all rows
 )
 

@@ -62,7 +62,9 @@ func (n *Node) connectFlows(e env.Env) {
 			&detectors.Protocols{Env: e, Dataplane: n.Dataplane, Observer: n.Observer, Detected: n.Alerting.ProtocolDetected},
 		},
 	})
-	n.History.Connect(record.Hooks{Rules: n.Dataplane.Confirmed, Open: n.Attach.OpenRecords, Identify: n.Observer.OpenCalls})
+	n.History.Connect(record.Hooks{
+		Rules: n.Dataplane.Confirmed, Open: n.Attach.OpenRecords, Identify: n.Observer.OpenCalls, HasElder: n.Lives.HasElder,
+	})
 	n.Setup.Connect(netsetup.Hooks{IsNew: n.Observer.IsNew, TeachesItself: n.Observer.TeachesItself})
 	n.Alerting.Connect(alerting.Hooks{ApplyJudged: n.Query.ApplyJudged, Sinks: []alert.Sink{n.Kubernetes}})
 	n.Delivery.Connect(delivery.Hooks{Alerts: n.Alerts.List.List})

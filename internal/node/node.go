@@ -27,10 +27,12 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/netsetup"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/protection"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/features/export"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/features/historystore"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/features/policystatus"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/features/publish"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/features/shadow"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/features/tracing"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/learn/lives"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/learn/observe"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/learn/record"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/auditing"
@@ -66,6 +68,7 @@ type Node struct {
 	Protection   *protection.Survey
 	Attach       *attach.Handler
 	History      *record.Recorder
+	Lives        *lives.Tracker
 	Observer     *observe.Observer
 	Shadows      *shadow.Tracker
 	Alerting     *alerting.Manager
@@ -114,6 +117,7 @@ func (n *Node) create(e env.Env) {
 
 	// These observe traffic, Kubernetes and the other nodes.
 	n.History = record.New(e, n.Desired)
+	n.Lives = lives.New(e, n.History)
 	n.Observer = observe.New(e, n.Desired, n.Setup, n.Dataplane)
 	n.Shadows = shadow.New(e, n.Desired, n.Dataplane, n.Observer)
 	n.Alerting = alerting.New(e, n.Alerts, n.Delivery, n.Desired, n.Setup, n.Dataplane, n.Observer)
@@ -134,6 +138,7 @@ func (n *Node) create(e env.Env) {
 		Env: e, Pipeline: n.Alerts, Delivery: n.Delivery, Desired: n.Desired, Dataplane: n.Dataplane, Attach: n.Attach, Observer: n.Observer,
 		Shadows: n.Shadows, Alerting: n.Alerting, Kubernetes: n.Kubernetes, Cluster: n.Cluster, HTTP: n.HTTP, Protection: n.Protection,
 		Inventory: n.Inventory, History: n.History, Outage: n.Outage,
+		Lives: n.Lives, HistoryStore: historystore.New(e),
 	})
 	n.PolicyStatus = policystatus.New(e, n.Desired, n.Protection, n.Shadows, n.Kubernetes)
 	n.Webhook = webhook.New(e, n.Desired, n.Kubernetes, n.HTTP, n.Query)
@@ -186,6 +191,7 @@ func (n *Node) Restore() error {
 	}
 	n.Desired.RestorePending()
 	n.Setup.Restore()
+	n.Lives.Restore()
 	n.Shadows.Restore()
 	n.Observer.Restore()
 	return nil

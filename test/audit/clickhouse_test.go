@@ -11,6 +11,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"syscall"
 	"testing"
@@ -18,15 +19,18 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/testkit/wait"
 )
 
-// clickHouseAddress is on the loopback interface of node n1.
+// clickHouseAddress is in the network namespace of node n1.
 const clickHouseAddress = "127.0.0.1:8123"
 
 const clickHouseConfig = `<yandex>
-  <listen_host>127.0.0.1</listen_host> <http_port>8123</http_port> <timezone>UTC</timezone>
+  <listen_host>0.0.0.0</listen_host> <http_port>8123</http_port> <timezone>UTC</timezone>
   <path>%[1]s/</path> <tmp_path>%[1]s/tmp/</tmp_path> <mark_cache_size>67108864</mark_cache_size>
   <logger><level>error</level> <console>1</console></logger>
-  <profiles><default/></profiles> <quotas><default/></quotas>
-  <users><default><password/> <networks><ip>127.0.0.1</ip></networks> <profile>default</profile> <quota>default</quota></default></users>
+  <profiles><default/> <reader><readonly>1</readonly></reader></profiles> <quotas><default/></quotas>
+  <users>
+    <default><password/> <networks><ip>::/0</ip></networks> <profile>default</profile> <quota>default</quota></default>
+    <reader><password>correcthorse</password> <networks><ip>::/0</ip></networks> <profile>reader</profile> <quota>default</quota></reader>
+  </users>
 </yandex>`
 
 // clickHouse is a server in the network namespace of node n1.
@@ -90,4 +94,19 @@ func statements(t *testing.T, name string) []string {
 	text, err := os.ReadFile("../../deploy/clickhouse/" + name)
 	must(t, err)
 	return strings.Split(strings.TrimSuffix(string(text), ";\n"), ";\n")
+}
+
+// createTables runs tables.sql. Debian's server has no TTL, as that file notes.
+func (c *clickHouse) createTables() {
+	old := strings.HasPrefix(c.answers("SELECT version()", ""), "18.")
+	for _, sql := range statements(c.t, "tables.sql") {
+		if !old || !strings.Contains(sql, "MODIFY TTL") {
+			c.answers(sql, "")
+		}
+	}
+}
+
+// insertPath returns the path and the query of the sink in tables.sql.
+func insertPath(t *testing.T) string {
+	return regexp.MustCompile(`HOST:8123(\S+)`).FindStringSubmatch(statements(t, "tables.sql")[0])[1]
 }

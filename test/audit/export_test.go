@@ -23,8 +23,7 @@ import (
 
 // TestClickHouse kills the server and the daemon under traffic. The table must end up with the rows of the node's files.
 func TestClickHouse(t *testing.T) {
-	tables := statements(t, "tables.sql")
-	url := "http://" + clickHouseAddress + regexp.MustCompile(`HOST:8123(\S+)`).FindStringSubmatch(tables[0])[1]
+	url := "http://" + clickHouseAddress + insertPath(t)
 	n := newNodes(t, 1, map[string]any{
 		"history": map[string]any{"interval": "1s"},
 		"sinks":   []any{map[string]any{"webhook": url, "flows": true}},
@@ -33,9 +32,7 @@ func TestClickHouse(t *testing.T) {
 	must(t, n.FreezeDaemon("n1")) // a row that arrives before the view exists would be discarded
 	c.start()
 	defer c.kill()
-	for _, sql := range tables {
-		c.answers(sql, "")
-	}
+	c.createTables()
 	must(t, n.ThawDaemon("n1"))
 
 	stopTraffic := n.callManyPorts()

@@ -35,9 +35,13 @@ type nodes struct {
 }
 
 func newNodes(t *testing.T, count int, config map[string]any) *nodes {
+	return newNodesWith(t, count, lab.Options{Config: config})
+}
+
+func newNodesWith(t *testing.T, count int, options lab.Options) *nodes {
 	roottest.Need(t)
-	config["labelOrder"] = []string{"app"}
-	f, err := cluster.Up(t.Context(), count, lab.Options{Config: config})
+	options.Config["labelOrder"] = []string{"app"}
+	f, err := cluster.Up(t.Context(), count, options)
 	must(t, err)
 	t.Cleanup(func() { must(t, f.Down()) })
 

@@ -46,6 +46,10 @@ ui:
   secret: ""
   port: 7443             # on the node
 
+# A Secret whose key url has the URL of ClickHouse, with a read-only user. Reports then include removed nodes
+# (docs/reference/history.md).
+historyStoreSecret: ""
+
 # Nodes exchange identities, learned connections and changes on this port (UDP and TCP). Without gossip, other nodes
 # learn of a new pod seconds later, from the API server, and the bulkhead command covers only one node.
 # To rotate the key, roll out your own Secret three times: with the new key second, then first, then alone.

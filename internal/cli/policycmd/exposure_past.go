@@ -20,6 +20,9 @@ import (
 // listedGaps limits the gaps below the tables.
 const listedGaps = 10
 
+// listedPeriods limits the periods of one service that are not open. The earlier ones are in its totals.
+const listedPeriods = 20
+
 // pastExposure implements "exposure --since".
 func (a *app) pastExposure(cmd *cobra.Command, f *exposureFlags, args []string) error {
 	now := time.Now().Truncate(time.Millisecond)
@@ -87,8 +90,13 @@ func (a *app) printPast(x past.Exposure, details bool) {
 	var totals, periods, changes, callers [][]string
 	for _, s := range x.Services {
 		totals = append(totals, []string{s.Service, lasting(s.Time(past.Enforced)), lasting(s.Time(past.Open)), lasting(s.Time(past.Unknown))})
-		for _, p := range s.Periods {
-			if details || p.Status == past.Open {
+		early := max(0, len(s.Periods)-listedPeriods)
+		if details && early > 0 {
+			periods = append(periods, []string{s.Service, cli.Date(x.Since), cli.Date(s.Periods[early].From), "", "",
+				count.Of(early, "period", "periods") + ", of which only open ones follow; list all with -o yaml"})
+		}
+		for i, p := range s.Periods {
+			if details && i >= early || p.Status == past.Open {
 				periods = append(periods, []string{s.Service, cli.Date(p.From), cli.Date(p.To), lasting(p.To.Sub(p.From)), p.Status, p.Reason})
 			}
 		}
@@ -120,7 +128,7 @@ func (a *app) printGaps(x past.Exposure) {
 		gaps = append(gaps, []string{"no answer from " + line})
 	}
 	for _, g := range x.Gaps[max(0, len(x.Gaps)-listedGaps):] {
-		g.Workload = a.ShowWorkload(g.Workload, g.Service)
+		g.Workload, g.Service = a.ShowWorkload(g.Workload, g.Service), a.Show(g.Service)
 		gaps = append(gaps, []string{history.DescribeGap(g)})
 	}
 	if more := len(x.Gaps) - listedGaps; more > 0 {

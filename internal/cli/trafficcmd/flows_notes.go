@@ -73,7 +73,7 @@ func (a *app) printNotes(n *flowNotes) {
 	var gaps []string
 	for _, g := range n.gaps {
 		if !g.Last.Before(since) {
-			g.Workload = a.ShowWorkload(g.Workload, g.Service)
+			g.Workload, g.Service = a.ShowWorkload(g.Workload, g.Service), a.Show(g.Service)
 			gaps = append(gaps, history.DescribeGap(g))
 		}
 	}

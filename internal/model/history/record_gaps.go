@@ -15,7 +15,7 @@ const MaxGaps = 2000
 // CompareGaps orders gaps regardless of their times and counts.
 func CompareGaps(a, b api.Gap) int {
 	return cmp.Or(cmp.Compare(a.Workload, b.Workload), cmp.Compare(a.Node, b.Node), cmp.Compare(a.Reason, b.Reason),
-		cmp.Compare(a.Affects, b.Affects))
+		cmp.Compare(a.Affects, b.Affects), cmp.Compare(a.Service, b.Service))
 }
 
 // JoinGaps returns a with the period and the count of both.

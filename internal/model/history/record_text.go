@@ -20,6 +20,7 @@ var gapReasons = map[string]string{
 	api.GapFolded:     "too many ports or peers, so some are summed",
 	api.GapDisk:       "the disk was full or failed",
 	api.GapDamaged:    "a file of the history is damaged or missing",
+	api.GapRemoved:    "the history was removed with the node",
 	api.GapRefused:    "the receiver of the export refused rows",
 	api.GapClock:      "the clock was changed",
 }
@@ -27,8 +28,11 @@ var gapReasons = map[string]string{
 // DescribeGap returns the place, the period and the reason of a gap.
 func DescribeGap(g api.Gap) string {
 	place := g.Node
-	if g.Workload != "" {
-		place = g.Workload + " on " + g.Node
+	if g.OtherNodes > 0 {
+		place += " and " + count.Of(g.OtherNodes, "other node", "other nodes")
+	}
+	if subject := cmp.Or(g.Workload, g.Service); subject != "" {
+		place = subject + " on " + place
 	}
 	period := "until " + FormatTime(g.Last)
 	if !g.Time.IsZero() {

@@ -63,12 +63,12 @@ func ExposureOf(ctx context.Context, source Source, selection Selection) (Exposu
 	}
 
 	r := newReader(source)
-	q := api.RecordQuery{Kind: api.RecordChanges, Since: s.Since, Until: s.Until}
+	q := api.RecordQuery{Kind: api.RecordChanges, Since: s.Since, Until: s.Until, Service: s.Service, Namespace: s.Namespace}
 	inChanges, err := r.read(ctx, q, s.changes.add)
 	if err != nil {
 		return Exposure{}, err
 	}
-	q.Kind, q.Service, q.Namespace = api.RecordProtection, s.Service, s.Namespace
+	q.Kind = api.RecordProtection
 	inProtection, err := r.read(ctx, q, s.addProtection)
 	if err != nil {
 		return Exposure{}, err

@@ -19,11 +19,12 @@ type Source func(context.Context, api.RecordQuery) (api.Records, error)
 type reader struct {
 	source  Source
 	nodes   map[string]bool            // those that had workloads or gaps in the pages so far
+	removed map[string]bool            // those of them that have left the cluster
 	missing map[string]api.MissingNode // those that failed to answer a request
 }
 
 func newReader(source Source) *reader {
-	return &reader{source, map[string]bool{}, map[string]api.MissingNode{}}
+	return &reader{source, map[string]bool{}, map[string]bool{}, map[string]api.MissingNode{}}
 }
 
 // read passes each page of all nodes to visit, and returns the gaps.
@@ -40,6 +41,9 @@ func (r *reader) read(ctx context.Context, q api.RecordQuery, visit func(api.Rec
 		for _, g := range page.Gaps {
 			r.nodes[g.Node] = true
 		}
+		for _, node := range page.Removed {
+			r.removed[node] = true
+		}
 		visit(page)
 	})
 }
@@ -47,12 +51,20 @@ func (r *reader) read(ctx context.Context, q api.RecordQuery, visit func(api.Rec
 // readCalls is like read for the sums of calls. Read the protection first, which shows the nodes that can have any.
 func (r *reader) readCalls(ctx context.Context, q api.RecordQuery, visit func(api.Records)) (all []api.Gap) {
 	q.Kind, q.Sum = api.RecordCalls, true
-	for _, node := range slices.Sorted(maps.Keys(r.nodes)) {
-		gaps, err := r.pages(api.WithScope(ctx, api.Scope{Node: node}), q, visit)
+	ask := func(scope, name string) {
+		gaps, err := r.pages(api.WithScope(ctx, api.Scope{Node: scope}), q, visit)
 		if err != nil {
-			r.missing[node] = api.MissingNode{Node: node, Reason: err.Error()}
+			r.missing[name] = api.MissingNode{Node: name, Reason: err.Error()}
 		}
 		all = append(all, gaps...)
+	}
+	for _, node := range slices.Sorted(maps.Keys(r.nodes)) {
+		if !r.removed[node] {
+			ask(node, node)
+		}
+	}
+	if q.Removed = len(r.removed) > 0; q.Removed {
+		ask(api.AllNodes, "removed nodes")
 	}
 	return all
 }
@@ -81,10 +93,15 @@ func (r *reader) coverage() api.Coverage {
 // concerns reports whether a gap may hide a workload of a service.
 func concerns(g api.Gap, service string) bool { return g.Service == "" || g.Service == service }
 
-// listed merges gaps for the reader. It omits those of single workloads before a node's history began, which that of its
-// calls includes.
+// listed merges gaps for the reader. It omits those of single workloads before a node's history began, if that of the
+// whole node includes them.
 func listed(gaps []api.Gap) []api.Gap {
-	return history.MergeGaps(slices.DeleteFunc(gaps, func(g api.Gap) bool { return g.Reason == api.GapUnrecorded && g.Service != "" }))
+	whole := map[string]bool{}
+	for _, g := range gaps {
+		whole[g.Node] = whole[g.Node] || g.Reason == api.GapUnrecorded && g.Service == ""
+	}
+	included := func(g api.Gap) bool { return g.Reason == api.GapUnrecorded && g.Service != "" && whole[g.Node] }
+	return history.MergeGaps(slices.DeleteFunc(gaps, included))
 }
 
 // within reports whether t is between first and last, inclusive.

@@ -33,7 +33,7 @@ type Period struct {
 	State
 }
 
-// noRecord is the state of a service that did not run, or whose node was removed together with its files.
+// noRecord is the state of a service that did not run.
 var noRecord = State{Unknown, "no node has a record of it"}
 
 // stateOf classifies what a node confirmed for a workload.

@@ -86,11 +86,20 @@ func (m Mask) Text(text string) string {
 	})
 }
 
-// Error returns an error of an HTTP client without the request's URL and secrets. It wraps nothing.
+// Error returns an error of an HTTP client without the request's URL and secrets.
 func (m Mask) Error(err error) error {
 	var withURL *url.Error
 	if errors.As(err, &withURL) {
 		err = withURL.Err
 	}
-	return errors.New(m.Text(err.Error()))
+	return masked{err, m.Text(err.Error())}
 }
+
+type masked struct {
+	cause error
+	text  string
+}
+
+func (e masked) Error() string { return e.text }
+
+func (e masked) Is(target error) bool { return errors.Is(e.cause, target) }

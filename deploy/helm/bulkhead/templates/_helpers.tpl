@@ -188,6 +188,7 @@ imagePullSecrets:
 {{- with .Values.startupTaint }}{{ $_ := set $cluster.kubernetes "startupTaint" . }}{{ end }}
 {{- with include "bulkhead.webhookPort" . }}{{ $_ := set $cluster.kubernetes "webhook" (printf ":%v" .) }}{{ end }}
 {{- if (.Values.ui).secret }}{{ $_ := set $cluster "ui" (dict "listen" (printf ":%v" .Values.ui.port) "tls" "/etc/bulkhead-ui") }}{{ end }}
+{{- if .Values.historyStoreSecret }}{{ $_ := set $cluster "history" (dict "store" "file:///etc/bulkhead-store/url") }}{{ end }}
 {{- if (.Values.gossip).enabled }}{{ $_ := set $cluster "cluster" (dict "name" .Release.Name "keyFile" "/etc/bulkhead-gossip/cluster.keys" "bind" (printf "0.0.0.0:%v" .Values.gossip.port)) }}{{ end }}
 {{- mergeOverwrite $cluster (deepCopy .Values.config) | toYaml }}
 {{- end }}

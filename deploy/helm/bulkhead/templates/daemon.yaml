@@ -75,6 +75,9 @@ spec:
         resources: {{- toYaml .Values.resources | nindent 10 }}
         volumeMounts:
         - {name: config, mountPath: /etc/bulkhead, readOnly: true}
+        {{- if .Values.historyStoreSecret }}
+        - {name: history-store, mountPath: /etc/bulkhead-store, readOnly: true}
+        {{- end }}
         {{- if (.Values.ui).secret }}
         - {name: ui, mountPath: /etc/bulkhead-ui, readOnly: true}
         {{- end }}
@@ -129,6 +132,10 @@ spec:
       volumes:
       {{- include "bulkhead.volumes" . | nindent 6 }}
       {{- with .Values.extraVolumes }}{{ toYaml . | nindent 6 }}{{ end }}
+      {{- with .Values.historyStoreSecret }}
+      # Optional, because no daemon may wait for what only reports need.
+      - {name: history-store, secret: {secretName: {{ quote . }}, defaultMode: 0400, optional: true}}
+      {{- end }}
       {{- with (.Values.ui).secret }}
       - {name: ui, secret: {secretName: {{ . }}}}
       {{- end }}

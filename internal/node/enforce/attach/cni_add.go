@@ -109,6 +109,9 @@ func (h *Handler) prepare(ctx context.Context, a attachment) (p *plan, err error
 	}
 	p.record.StartSeen = a.startSeen
 	p.record.JustStarted = a.justStarted
+	if !a.startSeen {
+		p.record.Started = a.container.Since
+	}
 	if a.container.Source == "" {
 		var source string
 		source, p.late = h.identify(ctx, sent, &p.record)

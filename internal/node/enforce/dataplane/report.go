@@ -71,8 +71,9 @@ type Confirmed struct {
 	Mode        policy.Mode
 	Quarantined bool
 	Problem     string
-	Losses      uint64 // flow records that were lost or did not fit into a set, since the daemon started
-	Inherited   bool   // an earlier daemon had the workload
+	Losses      uint64    // flow records that were lost or did not fit into a set, since the daemon started
+	Inherited   bool      // an earlier daemon had the workload
+	Started     time.Time // of an adopted workload; zero if unknown
 
 	// Age is how long ago the kernel may have ceased to have the rules of the previous result.
 	Age time.Duration
@@ -88,6 +89,7 @@ func (dp *Manager) Confirmed(id string) (Confirmed, bool) {
 	c := Confirmed{
 		Policies: active.policies, Mode: active.Spec.Mode, Quarantined: active.isolated,
 		Problem: w.fault(active, dp.desired.Snapshot()), Losses: w.overflow.Load(), Inherited: w.adopted, Age: w.changingFor(),
+		Started: w.Record().Started,
 	}
 	switch lag := w.lag(); {
 	case !active.Valid && active.err == nil: // another program changed the rules after they were last verified

@@ -21,12 +21,13 @@ const lastDeliveries = 5 * time.Second
 type Exporter struct {
 	env      env.Env
 	streams  []record.Stream
+	progress func() record.Progress
 	stopWait time.Duration // see lastDeliveries
 }
 
 // New creates the Exporter.
 func New(e env.Env, history *record.Recorder) *Exporter {
-	return &Exporter{e, history.Streams, lastDeliveries}
+	return &Exporter{e, history.Streams, history.Progress, lastDeliveries}
 }
 
 // Open starts the senders. Call stop after the history has written its last batch, because the node may never return.

@@ -34,8 +34,9 @@ import (
 // rig is an exporter with one stream, and its receiver.
 type rig struct {
 	*Exporter
-	t   *testing.T
-	now time.Time
+	t       *testing.T
+	now     time.Time
+	written record.Progress
 
 	mu     sync.Mutex
 	status func(rows int) int
@@ -53,7 +54,8 @@ func newRig(t *testing.T, kind string) *rig {
 		Sinks: []sink.Config{{Kind: kind, URL: server.URL, Flows: true}, {Kind: kind, URL: server.URL + "/only-alerts"}}}
 	log := slog.New(slog.DiscardHandler)
 	calls := record.Stream{Name: "calls", Kind: api.RecordCalls, Stream: rowfile.New(filepath.Join(cfg.StateDir, "history", "calls"), 1<<20)}
-	r.Exporter = &Exporter{env.Env{Config: cfg, Log: log, Health: health.New(log)}, []record.Stream{calls}, wait.Patience}
+	r.Exporter = &Exporter{env.Env{Config: cfg, Log: log, Health: health.New(log)}, []record.Stream{calls},
+		func() record.Progress { return r.written }, wait.Patience}
 	return r
 }
 
@@ -84,9 +86,9 @@ func (r *rig) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 
 	status := r.status(len(lines))
 	for _, line := range lines {
-		var row struct{ ID, Client, Reason string }
+		var row struct{ ID, Client, Reason, Status, Kind string }
 		r.check(json.Unmarshal(line, &row))
-		r.ids[row.ID] = cmp.Or(row.Client, row.Reason)
+		r.ids[row.ID] = cmp.Or(row.Client, row.Reason, row.Status, row.Kind)
 		if status == http.StatusOK {
 			r.got = append(r.got, r.ids[row.ID])
 		}
@@ -238,4 +240,21 @@ func TestLostRowsBecomeGaps(t *testing.T) {
 	r.sends(always(200), "expired damaged e")
 	damageFirst("export-*")
 	r.sends(always(200), "expired damaged e")
+}
+
+func TestMarksFollowTheirRows(t *testing.T) {
+	r := newRig(t, sink.Webhook)
+	r.written = record.Progress{Born: r.now, Began: r.now, Written: r.now.Add(time.Hour)}
+	r.write("a")
+	r.sends(always(200), "a")
+
+	r.env.Config.History.Store = "http://192.0.2.1"
+	r.write("b", "c")
+	r.sends(func(rows int) int { return map[bool]int{true: 503, false: 200}[rows == 2] }, "")
+	r.sends(always(200), "b c exported exported")
+	r.sends(always(200), "")
+	r.written.Written = r.now
+	r.sends(always(200), "exported")
+	r.written.Stopped = true
+	r.sends(always(200), "stopped stopped")
 }

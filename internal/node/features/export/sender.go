@@ -91,6 +91,7 @@ func (s *sender) run(ctx context.Context, stopping <-chan struct{}) {
 
 // catchUp sends all written rows. The streams take turns, so a backlog of calls does not delay changes.
 func (s *sender) catchUp(ctx context.Context) error {
+	progress := s.progress() // before the rows are read
 	for more := true; more; {
 		more = false
 		for _, stream := range s.streams {
@@ -101,7 +102,7 @@ func (s *sender) catchUp(ctx context.Context) error {
 			more = more || sent
 		}
 	}
-	return nil
+	return s.sendMarks(ctx, progress)
 }
 
 // advance makes the next request of a stream, and reports whether there was one.

@@ -16,10 +16,11 @@ import (
 
 // checkpoint tells the next daemon how this one ended.
 type checkpoint struct {
-	Began   time.Time `json:"began"`   // the start of the node's history
-	Time    time.Time `json:"time"`    // the daemon ran until then
-	Flushed time.Time `json:"flushed"` // later calls are not written
-	Stopped bool      `json:"stopped"` // it ended cleanly
+	Began   time.Time `json:"began"`         // the start of the node's history
+	Born    time.Time `json:"born,omitzero"` // see Progress
+	Time    time.Time `json:"time"`          // the daemon ran until then
+	Flushed time.Time `json:"flushed"`       // later calls are not written
+	Stopped bool      `json:"stopped"`       // it ended cleanly
 	Origin  origin    `json:"origin"`
 
 	Ended []api.ProtectionPeriod `json:"ended,omitempty"` // by a clean stop, which has also written them to the files
@@ -37,8 +38,8 @@ func (r *Recorder) saveCheckpoint(stopped time.Time) error {
 	r.mu.Lock()
 	now := r.followClockLocked()
 	c := checkpoint{
-		Began: r.began, Time: cmp.Or(stopped, now), Flushed: r.flushed, Stopped: !stopped.IsZero(),
-		Origin:     origin{Fresh: r.origin.Fresh, Found: maps.Clone(r.origin.Found)},
+		Began: r.began, Born: r.born, Time: cmp.Or(stopped, now), Flushed: r.flushed, Stopped: !stopped.IsZero(),
+		Origin:     origin{Fresh: r.origin.Fresh, Found: maps.Clone(r.origin.Found), Started: maps.Clone(r.origin.Started)},
 		Protection: r.unwrittenPeriodsLocked(now), Gaps: slices.Clone(r.gaps), Ended: r.ended,
 	}
 	for _, queued := range r.changes {
@@ -103,6 +104,7 @@ func (r *Recorder) load() {
 // resume continues the history of the previous daemon.
 func (r *Recorder) resume(c checkpoint) {
 	r.began = ordered.Earlier(c.Began, r.started)
+	r.born = cmp.Or(c.Born, r.began)
 	r.mu.Lock()
 	stored := r.stored
 	r.mu.Unlock()

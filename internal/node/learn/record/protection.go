@@ -75,7 +75,7 @@ func (r *Recorder) Confirm(id string) {
 		r.workloads[id] = w
 	}
 
-	r.origin.note(me, confirmed.Inherited, me.Adopted && attached || w.identity == nil && !attached)
+	r.origin.note(me, confirmed, me.Adopted && attached || w.identity == nil && !attached)
 	w.identity = me
 	w.follow(confirmed, now)
 	if confirmed.Losses > w.losses { // a full set is noticed only when the counters are read
@@ -155,6 +155,7 @@ func (r *Recorder) periodOf(b basis) api.ProtectionPeriod {
 
 // endPeriodLocked queues the current period of a workload for writing.
 func (r *Recorder) endPeriodLocked(w *workload, at time.Time) {
+	r.progress.Revision++
 	p := w.period
 	p.Last = ordered.Later(at, p.Time)
 	switch {

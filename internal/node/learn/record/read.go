@@ -23,6 +23,7 @@ type snapshot struct {
 	streams   []Stream
 	files     [][]rowfile.File // by stream
 	unwritten api.Records
+	oldest    time.Time
 }
 
 // Filter returns the filter of a query, in which the name of an application stands for its services.
@@ -56,13 +57,20 @@ func (r *Recorder) Read(ctx context.Context, q api.RecordQuery) (out api.Records
 
 	s := &scanner{ctx: ctx, snapshot: snap, deadline: time.Now().Add(pageTime), gaps: snap.unwritten.Gaps}
 	defer s.reader.Close()
+
+	// The store contributes the rows that begin before the oldest time, and none may be counted twice.
+	out.Oldest = snap.oldest
+	own := func(t time.Time) bool {
+		return r.env.Config.History.Store == "" || !filter.Since.Before(snap.oldest) || !t.Before(snap.oldest)
+	}
 	switch q.Kind {
 	case api.RecordCalls:
-		out.Calls, out.Next = readPage(s, filter, snap.unwritten.Calls, spanOfCall, filter.Call)
+		out.Calls, out.Next = readPage(s, filter, snap.unwritten.Calls, spanOfCall, func(f *api.Flow) bool { return own(f.Time) && filter.Call(f) })
 		out.Changes = s.changesOf(out.Calls)
 	case api.RecordChanges:
 		filter.Limit = min(filter.Limit, maxChangesInPage)
-		out.Changes, out.Next = readPage(s, filter, snap.unwritten.Changes, spanOfChange, filter.Change)
+		match := func(c *api.RecordedChange) bool { return own(c.Time) && filter.Change(c) }
+		out.Changes, out.Next = readPage(s, filter, snap.unwritten.Changes, spanOfChange, match)
 	case api.RecordProtection:
 		out.Protection, out.Next = readPage(s, filter, snap.unwritten.Protection, spanOfPeriod, filter.Period)
 		out.Protection = joinPeriods(out.Protection)
@@ -98,7 +106,8 @@ func (r *Recorder) snapshot(ctx context.Context, filter *history.Filter) (s snap
 		r.findCauses(rows)
 	}
 
-	s.streams = r.Streams
+	s.streams, s.oldest = r.Streams, r.oldest(filter.Kind)
+	joined := r.hooks.HasElder != nil && r.hooks.HasElder(r.born)
 	s.unwritten.Changes = slices.Clone(r.described)
 	for i, stream := range r.Streams {
 		s.files = append(s.files, stream.Files(rowfile.Span{Last: endOfTime}))
@@ -113,7 +122,7 @@ func (r *Recorder) snapshot(ctx context.Context, filter *history.Filter) (s snap
 
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	s.unwritten.Gaps = slices.Concat(s.unwritten.Gaps, r.unrecordedLocked(filter.Kind), r.gaps)
+	s.unwritten.Gaps = slices.Concat(s.unwritten.Gaps, r.unrecordedLocked(filter.Kind, joined), r.gaps)
 	s.unwritten.Protection = r.unwrittenPeriodsLocked(r.now())
 	for _, e := range r.calls.rows {
 		if filter.Kind == api.RecordCalls && filter.Call(&e.Flow) {

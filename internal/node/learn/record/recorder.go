@@ -59,6 +59,7 @@ type Recorder struct {
 	clock     clock
 	overrides overrides
 	origin    origin
+	progress  Progress
 
 	// These serve the start.
 	stored  transition      // to the state that the store had
@@ -92,6 +93,8 @@ type Hooks struct {
 	Open func(id string) (open []flow.Record, complete bool)
 	// Identify names the ends of such connections.
 	Identify func(id string, open []flow.Record) []Call
+	// HasElder reports whether the history of the cluster began before a time. It may be nil.
+	HasElder func(than time.Time) bool
 }
 
 // New creates the Recorder. Call Connect before using it.
@@ -103,7 +106,7 @@ func New(e env.Env, desired *desired.State) *Recorder {
 		wake:      make(chan struct{}, 1),
 		turn:      make(chan struct{}, 1),
 		workloads: map[string]*workload{},
-		origin:    origin{Fresh: true, Found: map[string]string{}},
+		origin:    origin{Fresh: true, Found: map[string]string{}, Started: map[string]time.Time{}},
 		Streams: []Stream{
 			callStream:       {Name: "calls", Kind: api.RecordCalls, share: 65},
 			surplusStream:    {Name: "calls-surplus", Kind: api.RecordCalls, share: 10},
@@ -116,6 +119,7 @@ func New(e env.Env, desired *desired.State) *Recorder {
 		r.Streams[i].Stream = rowfile.New(filepath.Join(r.dir, s.Name), r.sizeLimit()/filesPerLimit)
 	}
 	r.started = r.now()
+	r.born = r.started
 	return r
 }
 

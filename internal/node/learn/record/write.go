@@ -19,6 +19,8 @@ type writer struct {
 	loaded    bool
 	started   time.Time // when this process began to record
 	began     time.Time // when the node did
+	born      time.Time // see Progress
+	stopping  bool
 	flushed   time.Time // the end of the last batch of calls
 	described []api.RecordedChange
 	ended     []api.ProtectionPeriod // by stop
@@ -32,7 +34,9 @@ func (r *Recorder) write(endBatch bool) {
 	if endBatch {
 		r.callsErr = r.writeCalls()
 	}
-	err := cmp.Or(r.writeChanges(), r.writePeriods(), r.writeGaps(endBatch), r.prune(), r.saveCheckpoint(time.Time{}), r.callsErr)
+	err := cmp.Or(r.writeChanges(), r.writePeriods(), r.writeGaps(endBatch))
+	r.publishProgress(endBatch && err == nil)
+	err = cmp.Or(err, r.prune(), r.saveCheckpoint(time.Time{}), r.callsErr)
 	r.env.Health.WarnIf("history", err != nil, "the history is not recorded completely: %v; traffic is not affected", err)
 }
 
@@ -47,6 +51,7 @@ func (r *Recorder) stop() {
 	clear(r.workloads)
 	r.mu.Unlock()
 
+	r.stopping = true
 	r.write(true)
 	if err := r.saveCheckpoint(now); err != nil {
 		r.env.Log.Warn("end of the history not stored", "err", err)

@@ -1,6 +1,8 @@
 package config
 
 import (
+	"path/filepath"
+	"strings"
 	"time"
 
 	"go.yaml.in/yaml/v3"
@@ -11,13 +13,14 @@ type History struct {
 	Days     int           // days: age at which rows are removed; 0 records nothing
 	Size     int           // size: MiB at which the oldest rows are removed
 	Interval time.Duration // interval: period over which equal calls are summed in one row; a shorter one needs more space
+	Store    string        // store: URL of the ClickHouse server that has the exported history, or file://PATH, a file that contains it; default: none
 }
 
 func decodeHistory(name, key string, value *yaml.Node, c *History) []error {
 	if value.Kind != yaml.MappingNode {
 		return []error{at(name, value, "%s: want a mapping of keys to values", key)}
 	}
-	return decodeFields(name, key+".", value, map[string]any{"days": &c.Days, "size": &c.Size, "interval": &c.Interval})
+	return decodeFields(name, key+".", value, map[string]any{"days": &c.Days, "size": &c.Size, "interval": &c.Interval, "store": &c.Store})
 }
 
 func (c History) check(reject func(key, format string, args ...any)) {
@@ -29,5 +32,8 @@ func (c History) check(reject func(key, format string, args ...any)) {
 	}
 	if c.Interval < time.Second || c.Interval > 30*time.Minute {
 		reject("history.interval", "%v: want 1s to 30m", c.Interval)
+	}
+	if path, isFile := strings.CutPrefix(c.Store, "file://"); c.Store != "" && !isHTTPURL(c.Store) && !(isFile && filepath.IsAbs(path)) {
+		reject("history.store", "want a URL that begins with http:// or https://, or file:// and an absolute path") // it may have a password
 	}
 }

@@ -34,6 +34,8 @@ type Workload struct {
 	Gateways   []netip.Addr `json:"gateways,omitempty"`
 	Since      time.Time    `json:"since"`
 	StartSeen  bool         `json:"startSeen"`
+	// Started is the start of an adopted workload, if its runtime reports that.
+	Started time.Time `json:"started,omitzero"`
 	// JustStarted means that it was adopted right after its start, as those of Docker without the wrapper are.
 	JustStarted bool `json:"justStarted,omitempty"`
 	Unstored    bool `json:"unstored,omitempty"` // only in a copy: the store lacks this version

@@ -40,5 +40,6 @@ func (q *Service) GraphAt(ctx context.Context, at time.Time) (api.Graph, error) 
 func (q *Service) sameObjectsSince(ctx context.Context, at time.Time) bool {
 	page, err := q.History.Read(ctx, api.RecordQuery{Kind: api.RecordChanges, Since: ordered.Earlier(at, q.Now())})
 	ofObjects := func(c api.RecordedChange) bool { return c.Number >= history.FirstObjectChange }
-	return err == nil && page.Next.IsZero() && len(page.Gaps) == 0 && !slices.ContainsFunc(page.Changes, ofObjects)
+	recorded := !at.Before(q.History.Progress().Began) // a node that has joined a cluster reports no gap before that
+	return err == nil && recorded && page.Next.IsZero() && len(page.Gaps) == 0 && !slices.ContainsFunc(page.Changes, ofObjects)
 }

@@ -12,13 +12,38 @@ import (
 // sumTime is the time after which a sum reads no further page, so that it stays within the deadline between nodes.
 const sumTime = time.Second
 
+// storedPerSum is the number of stored rows that are summed for one page.
+const storedPerSum = 20_000
+
 // sums answers a query with Sum. The pages of several nodes end at different times, and a sum cannot be cut to fit.
-func (q *Service) sums(ctx context.Context, query api.RecordQuery) (api.Records, error) {
+func (q *Service) sums(ctx context.Context, query api.RecordQuery, filter *history.Filter) (own api.Records, err error) {
 	node := q.Hub.Scope(ctx).Node
-	if node == api.AllNodes || query.Kind != api.RecordCalls || query.Newest {
-		return api.Records{}, api.Errorf(api.BadRequest, "sum: supported only for the calls of one node, oldest first")
+	if !query.Sum || (node == api.AllNodes) != query.Removed || query.Kind != api.RecordCalls || query.Newest {
+		return own, api.Errorf(api.BadRequest, "sum: supported only for the calls of one node, or with removed for all nodes, oldest first")
 	}
-	return q.records.On(ctx, node, query)
+	if !query.Removed {
+		own, err = q.records.On(ctx, node, query)
+	}
+	filter.Limit = storedPerSum
+	lost := q.readLost(ctx, filter, node, map[string]time.Time{node: own.Oldest})
+	if err != nil && !q.isRemoved(node, lost) {
+		return own, err
+	}
+
+	out := api.Records{Gaps: q.gapsWith(lost, own.Gaps), Next: lost.Next}
+	index := map[api.Flow]int{}
+	for _, f := range lost.Calls {
+		out.Calls = addToSums(out.Calls, index, f)
+	}
+
+	// The stored rows of a node precede its own, which must wait for the last page of those.
+	if lost.Next.IsZero() {
+		out.Calls, out.Next = append(out.Calls, own.Calls...), own.Next
+		if len(lost.Calls) > 0 && !own.Next.IsZero() {
+			out.Next = ordered.Later(own.Next, own.Oldest)
+		}
+	}
+	return out, nil
 }
 
 // localSums sums consecutive pages of this node's calls.
@@ -33,7 +58,7 @@ func (q *Service) localSums(ctx context.Context, query api.RecordQuery) (out api
 		for _, f := range page.Calls {
 			out.Calls = addToSums(out.Calls, index, f)
 		}
-		out.Gaps, out.Next = append(out.Gaps, page.Gaps...), page.Next
+		out.Gaps, out.Next, out.Oldest = append(out.Gaps, page.Gaps...), page.Next, page.Oldest
 		if out.Next.IsZero() || len(out.Calls) >= history.MaxPage || time.Since(began) > sumTime {
 			return out, nil
 		}

@@ -71,12 +71,12 @@ func (q *Service) recentFlows(ctx context.Context, node string, query api.Record
 
 // Records returns a page of the history of the nodes in scope.
 func (q *Service) Records(ctx context.Context, query api.RecordQuery) (out api.Records, err error) {
-	filter, err := history.NewFilter(query, nil)
+	filter, err := q.History.Filter(query)
 	if err != nil {
 		return out, err
 	}
-	if query.Sum {
-		return q.sums(ctx, query)
+	if query.Sum || query.Removed {
+		return q.sums(ctx, query, filter)
 	}
 	calls := history.NewPage(filter.RecordQuery, func(f *api.Flow) time.Time { return f.Time })
 	changes := history.NewPage(filter.RecordQuery, func(c *api.RecordedChange) time.Time { return c.Time })
@@ -86,7 +86,7 @@ func (q *Service) Records(ctx context.Context, query api.RecordQuery) (out api.R
 	if nodes, _ := q.Hub.Nodes(); query.Kind == api.RecordCalls && q.Hub.Scope(ctx).Node == api.AllNodes {
 		query.Limit = min(filter.Limit, max(2*filter.Limit/len(nodes), minNodePage))
 	}
-	err = q.records.Scoped(ctx, query, func(_ string, r api.Records) {
+	merge := func(r api.Records) {
 		calls.Merge(r.Calls, r.Next)
 		periods.Merge(r.Protection, r.Next)
 		if query.Kind == api.RecordChanges {
@@ -94,8 +94,23 @@ func (q *Service) Records(ctx context.Context, query api.RecordQuery) (out api.R
 		} else {
 			out.Changes = append(out.Changes, r.Changes...)
 		}
-		out.Gaps = append(out.Gaps, r.Gaps...)
+	}
+	oldest := map[string]time.Time{}
+	err = q.records.Scoped(ctx, query, func(node string, r api.Records) {
+		merge(r)
+		out.Gaps, oldest[node] = append(out.Gaps, r.Gaps...), r.Oldest
 	})
+
+	scope := q.Hub.Scope(ctx)
+	lost := q.readLost(ctx, filter, scope.Node, oldest)
+	if err != nil && q.isRemoved(scope.Node, lost) {
+		err = nil
+		scope.Report(api.Coverage{Answered: 1})
+	}
+	merge(lost.Records)
+	if query.Kind == api.RecordProtection {
+		lost.addPeriods(periods)
+	}
 
 	switch query.Kind {
 	case api.RecordCalls:
@@ -106,7 +121,8 @@ func (q *Service) Records(ctx context.Context, query api.RecordQuery) (out api.R
 	case api.RecordProtection:
 		out.Protection, out.Next = periods.Rows()
 	}
-	out.Gaps = history.MergeGaps(out.Gaps)
+	out.Gaps = history.MergeGaps(q.gapsWith(lost, out.Gaps))
+	out.Removed = q.removedIn(out)
 	return out, err
 }
 

@@ -15,7 +15,9 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/dataplane"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/desired"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/protection"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/features/historystore"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/features/shadow"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/learn/lives"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/learn/observe"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/learn/record"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/env"
@@ -42,6 +44,7 @@ type Options struct {
 	Attach     *attach.Handler
 	Observer   *observe.Observer
 	History    *record.Recorder
+	Lives      *lives.Tracker
 	Shadows    *shadow.Tracker
 	Alerting   *alerting.Manager
 	Outage     *outage.Monitor
@@ -50,6 +53,8 @@ type Options struct {
 	Cluster    *cluster.Member
 	HTTP       *httpserve.Server
 	Protection *protection.Survey
+
+	HistoryStore *historystore.Store // nil without one
 }
 
 // New creates the Service.

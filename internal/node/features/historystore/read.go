@@ -1,0 +1,179 @@
+package historystore
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/history"
+	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
+)
+
+const (
+	// maxChanges replaces the limit of a query for changes, which are larger than other rows.
+	maxChanges = 200
+	// maxExports limits the histories that overlap one query. Further ones remain gaps.
+	maxExports = 100_000
+	// markEvery is the longest time between two marks of an exporter, which is that of history.interval.
+	markEvery = 30 * time.Minute
+)
+
+// Answer is a page of stored rows.
+type Answer struct {
+	api.Records
+	Exports []Export // that overlap the period of the query
+}
+
+// Export is the part of one node's history that is complete in the store, by the marks that its exporter has sent.
+type Export struct {
+	Node        string
+	Born        time.Time // see record.Progress
+	First, Last time.Time
+	Stopped     bool // the daemon ended cleanly at Last
+}
+
+// Complete returns the period in which the store has all rows of a kind. A period of protection is written at its end,
+// or soon after the full hour.
+func (e Export) Complete(kind string) (first, last time.Time) {
+	if kind == api.RecordProtection && !e.Stopped {
+		return e.First, e.Last.Add(-time.Minute).Truncate(time.Hour)
+	}
+	return e.First, e.Last
+}
+
+// Tail returns the period in which a daemon that did not stop may have recorded rows that the store lacks.
+func (e Export) Tail(kind string, interval time.Duration) api.Gap {
+	_, complete := e.Complete(kind)
+	return api.Gap{Time: ordered.Later(complete, e.First), Last: e.Last.Add(interval), Node: e.Node, Reason: api.GapRemoved}
+}
+
+// Read returns a page with up to the filter's limit of rows. Only the first page has the stored gaps.
+func (s *Store) Read(ctx context.Context, f *history.Filter, nodes Nodes) (out Answer, err error) {
+	err = s.guarded(ctx, func(ctx context.Context) (err error) {
+		switch f.Kind {
+		case api.RecordCalls:
+			out.Calls, out.Next, err = readPage(ctx, s, f, f.Limit, nodes, func(c *api.Flow) time.Time { return c.Time }, f.Call)
+		case api.RecordChanges:
+			timeOf := func(c *api.RecordedChange) time.Time { return c.Time }
+			out.Changes, out.Next, err = readPage(ctx, s, f, min(f.Limit, maxChanges), nodes, timeOf, f.Change)
+		case api.RecordProtection:
+			out.Protection, out.Next, err = readPage(ctx, s, f, f.Limit, nodes, func(p *api.ProtectionPeriod) time.Time { return p.Time }, f.Period)
+		}
+		if err == nil && len(out.Calls) > 0 && !f.Sum {
+			out.Changes, err = s.changesOf(ctx, out.Calls)
+		}
+		if err == nil && f.Page.IsZero() {
+			out.Gaps, err = s.gaps(ctx, f, nodes)
+		}
+		if err == nil && (f.Page.IsZero() || f.Kind == api.RecordProtection) {
+			out.Exports, err = s.exports(ctx, f, nodes.Only)
+		}
+		return err
+	})
+	if err != nil {
+		return Answer{}, err
+	}
+	return out, nil
+}
+
+// readPage first finds the end of the page, so that the server sorts only times and never whole rows.
+func readPage[T any](ctx context.Context, s *Store, f *history.Filter, limit int, nodes Nodes, timeOf func(*T) time.Time,
+	match func(*T) bool) (rows []T, next time.Time, err error) {
+	order, starts, ends, step := "ASC", ">=", "<=", int64(1)
+	if f.Newest {
+		order, starts, ends, step = "DESC", "<=", ">=", -1
+	}
+	conditions := append(during(f.Kind, f.Since, f.Until, nodes), narrowing(f)...)
+	if !f.Page.IsZero() {
+		conditions = append(conditions, fmt.Sprintf("firstMilli %s %d", starts, milli(f.Page)))
+	}
+
+	sql := fmt.Sprintf("SELECT firstMilli%s ORDER BY firstMilli %s LIMIT %d, 1", from(conditions, searching(f)), order, limit)
+	err = s.query(ctx, sql, func(line []byte) error {
+		end, err := strconv.ParseInt(string(line), 10, 64)
+		conditions, next = append(conditions, fmt.Sprintf("firstMilli %s %d", ends, end)), time.UnixMilli(end+step).UTC()
+		return err
+	})
+	if err != nil {
+		return nil, next, err
+	}
+
+	q := f.RecordQuery
+	q.Limit = limit
+	page := history.NewPage(q, timeOf)
+	page.Merge(nil, next)
+	err = each(ctx, s, from(conditions, searching(f)), func(row T) {
+		if match(&row) {
+			page.Add(row)
+		}
+	})
+	rows, next = page.Rows()
+	return rows, next, err
+}
+
+// each decodes the selected rows. One that arrived twice is read once.
+func each[T any](ctx context.Context, s *Store, clauses string, visit func(T)) error {
+	return s.query(ctx, "SELECT line"+clauses+" LIMIT 1 BY id", func(line []byte) error {
+		var row T
+		err := json.Unmarshal(line, &row)
+		if err == nil {
+			visit(row)
+		}
+		return err
+	})
+}
+
+// changesOf returns the changes that calls name, without their texts and effects.
+func (s *Store) changesOf(ctx context.Context, calls []api.Flow) (out []api.RecordedChange, err error) {
+	var times []int64
+	for _, c := range calls {
+		if !c.ChangedAt.IsZero() {
+			times = append(times, milli(c.ChangedAt))
+		}
+	}
+	if times = ordered.Union(times); len(times) == 0 {
+		return nil, nil
+	}
+	conditions := during(api.RecordChanges, time.UnixMilli(slices.Min(times)), time.UnixMilli(slices.Max(times)), Nodes{})
+	conditions = append(conditions, "firstMilli IN ("+joined(times, ", ", func(t int64) string { return fmt.Sprint(t) })+")")
+	err = each(ctx, s, from(conditions, nil), func(c api.RecordedChange) {
+		c.Edits, c.Modes, c.Widened = history.WithoutTexts(c.Edits), nil, nil
+		out = append(out, c)
+	})
+	return out, err
+}
+
+func (s *Store) gaps(ctx context.Context, f *history.Filter, nodes Nodes) (out []api.Gap, err error) {
+	err = each(ctx, s, from(during(api.RecordGaps, f.Since, f.Until, nodes), nil), func(g api.Gap) {
+		if !f.Gap(&g) {
+			return
+		}
+		if out = append(out, g); len(out)%(4*history.MaxGaps) == 0 {
+			out = history.FoldGaps(out)
+		}
+	})
+	return out, err
+}
+
+// exports summarizes the marks. The first one of a history is at its start, unless the table's retention has removed it.
+func (s *Store) exports(ctx context.Context, f *history.Filter, only string) (out []Export, err error) {
+	conditions := []string{"kind = 'exported'"}
+	if only != "" {
+		conditions = append(conditions, "node = "+data(only))
+	}
+	sql := fmt.Sprintf("SELECT hex(node), born, min(lastMilli) AS earliest, max(lastMilli) AS latest, "+
+		"max(lastMilli * (status = 'stopped'))%s GROUP BY node, born HAVING latest >= %d AND earliest <= %d LIMIT %d",
+		from(conditions, nil), milli(f.Since.Add(-markEvery)), milli(f.Until), maxExports)
+	err = s.query(ctx, sql, func(line []byte) error {
+		var node string
+		var born, first, last, stopped int64
+		_, err := fmt.Sscanf(string(line), "%x\t%d\t%d\t%d\t%d", &node, &born, &first, &last, &stopped)
+		out = append(out, Export{node, time.UnixMilli(born).UTC(), time.UnixMilli(first).UTC(), time.UnixMilli(last).UTC(), stopped == last})
+		return err
+	})
+	return out, err
+}

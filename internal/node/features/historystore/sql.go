@@ -1,0 +1,99 @@
+package historystore
+
+import (
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/history"
+)
+
+// Nodes selects the rows that no node of the cluster contributes itself.
+type Nodes struct {
+	Only   string               // a name; empty for all
+	Before map[string]time.Time // for these names, only the rows that begin earlier
+}
+
+// data returns an expression for a text. No text enters a query in any other way, so none can become SQL. Parameters of
+// queries would do the same, but Debian's server has none.
+func data[T string | []byte](text T) string { return fmt.Sprintf("unhex('%x')", text) }
+
+func joined[T any](list []T, separator string, format func(T) string) string {
+	texts := make([]string, len(list))
+	for i, item := range list {
+		texts[i] = format(item)
+	}
+	return strings.Join(texts, separator)
+}
+
+func milli(t time.Time) int64 { return max(t.UnixMilli(), 0) }
+
+// second returns a value for the columns time and last, by which the server skips partitions and granules.
+func second(t time.Time) string {
+	return fmt.Sprintf("toDateTime(%d)", min(max(t.Unix(), 0), math.MaxInt32))
+}
+
+// during returns the conditions for the rows of a kind that overlap a period, on some nodes.
+func during(kind string, since, until time.Time, nodes Nodes) []string {
+	out := []string{
+		"kind = " + data(kind),
+		fmt.Sprintf("last >= %s AND lastMilli >= %d", second(since), milli(since)),
+		fmt.Sprintf("time <= %s AND firstMilli <= %d", second(until), milli(until)),
+	}
+	if nodes.Only != "" {
+		out = append(out, "node = "+data(nodes.Only))
+	}
+	if names := slices.Sorted(maps.Keys(nodes.Before)); len(names) > 0 {
+		limit := func(node string) string { return fmt.Sprint(milli(nodes.Before[node])) }
+		out = append(out, fmt.Sprintf("firstMilli < [%d, %s][indexOf([%s], node) + 1]",
+			int64(math.MaxInt64), joined(names, ", ", limit), joined(names, ", ", data[string])))
+	}
+	return out
+}
+
+// narrowing returns conditions on small columns that every row of a filter meets.
+func narrowing(f *history.Filter) (out []string) {
+	ends := map[string][]string{api.RecordCalls: {"server", "client", "backend"}, api.RecordProtection: {"service"}}[f.Kind]
+	anyEnd := func(condition func(column string) string) {
+		if len(ends) > 0 {
+			out = append(out, "("+joined(ends, " OR ", condition)+")")
+		}
+	}
+	if services := f.Services(); len(services) > 0 {
+		anyEnd(func(column string) string { return column + " IN (" + joined(services, ", ", data[string]) + ")" })
+	}
+	if f.Namespace != "" {
+		anyEnd(func(column string) string { return fmt.Sprintf("position(%s, %s) = 1", column, data(f.Namespace+"/")) })
+	}
+	if f.Kind == api.RecordCalls && f.Direction != "" {
+		out = append(out, "direction = "+data(f.Direction))
+	}
+	if f.Kind == api.RecordCalls && f.Verdict != "" {
+		out = append(out, "verdict = "+data(f.Verdict))
+	}
+	return out
+}
+
+// searching returns conditions on the whole line, if the filter has a part that narrowing omits.
+func searching(f *history.Filter) (out []string) {
+	if f.Address == "" && f.Policy == "" && f.Port == 0 {
+		return nil
+	}
+	for _, list := range f.Needles() {
+		out = append(out, "("+joined(list, " OR ", func(text []byte) string { return "position(line, " + data(text) + ") > 0" })+")")
+	}
+	return out
+}
+
+// from returns the clauses that select rows. The server reads the other columns only where those of first match.
+func from(first, then []string) string {
+	sql := " FROM bulkhead PREWHERE " + strings.Join(first, " AND ")
+	if len(then) > 0 {
+		sql += " WHERE " + strings.Join(then, " AND ")
+	}
+	return sql
+}

@@ -1,0 +1,142 @@
+package integration
+
+import (
+	"encoding/json"
+	"fmt"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/node"
+)
+
+func TestEveryNodeIsReplaced(t *testing.T) {
+	c := newCluster(t, "", "a", "b")
+	endDB, endWeb := c.run("a", "db", false), c.run("b", "web", false)
+
+	c.at(10).start("c", t.TempDir())
+	c.at(10).run("c", "db", false)
+	endDB()
+	c.leave("a")
+
+	dir := t.TempDir()
+	c.at(20).start("a", dir) // the name returns
+	c.at(20).run("a", "web", false)
+	endWeb()
+	c.leave("b")
+
+	c.at(30)
+	for _, from := range []string{"a", "c"} {
+		c.reports(from, "shop/db", "0-30 enforced", "0-10 a removed")
+		c.reports(from, "shop/web", "0-30 enforced", "0-20 b removed")
+	}
+
+	// The summaries outlast a restart of the last node.
+	c.leave("c")
+	last := c.alive["a"]
+	last.History.Stop()
+	c.leave("a")
+	c.must(last.Store.Close())
+	c.start("a", dir)
+	c.reports("a", "shop/db", "0-30 enforced", "0-10 a removed", "10-30 c removed", "30-30 a down")
+}
+
+func TestKilledNode(t *testing.T) {
+	names := []string{"a", "b", "c", "d", "e", "f"}
+	c := newCluster(t, "", names...)
+	c.run("a", "db", false)
+	c.run("b", "db", false)
+	c.run("b", "web", false)
+	c.at(10)
+	delete(c.alive, "a")
+	c.down = []string{"a"}
+	c.at(15).reports("b", "shop/db", "0-15 unknown", "no answer from a")
+
+	c.down = nil
+	c.at(20)
+	for _, from := range names[1:] { // not all of them are its keepers
+		c.reports(from, "shop/db", "0-10 enforced", "10-15 unknown", "15-20 enforced", "0-15 a removed")
+		c.reports(from, "shop/web", "0-20 enforced")
+	}
+}
+
+func TestNodeEndsWithItsKeepers(t *testing.T) {
+	c := newCluster(t, "", "a", "b", "c", "d", "e", "f")
+	c.run("a", "db", false)
+	c.at(10)
+	all, lacking := c.alive, 0
+	for name, n := range all {
+		if name == "a" {
+			continue
+		}
+		c.alive = map[string]*node.Node{name: n}
+		x := c.exposure(name, "shop/db")
+		if !slices.ContainsFunc(x.Gaps, func(g api.Gap) bool { return g.Node == "a" && g.Last.Equal(c.now) }) {
+			t.Errorf("%s names no gap of a: %v", name, x.Gaps)
+		}
+		if slices.ContainsFunc(x.Gaps, func(g api.Gap) bool { return g.Node == "a" && g.Service == "" }) {
+			lacking++
+		}
+	}
+	if lacking != 2 {
+		t.Errorf("%d of five nodes lack the summary, want two", lacking)
+	}
+}
+
+func TestNodeWithoutDaemon(t *testing.T) {
+	c := newCluster(t, "", "a")
+	c.run("a", "db", false)
+	c.alive["a"].Index.Upsert(identity.Workload{ID: "far", Namespace: "shop", Name: "far", Node: "b", Source: identity.SourceKube,
+		Labels: identity.Labels{"app": "db"}, Service: identity.Service{Namespace: "shop", Name: "db"},
+		Addrs: []netip.Addr{netip.MustParseAddr("198.51.100.1")}, Since: noon})
+	c.down = []string{"b"}
+	c.at(5).at(8)
+	c.down = nil
+	c.at(10).reports("a", "shop/db", "0-5 enforced", "5-8 unknown", "8-10 enforced", "5-8 b removed")
+}
+
+func TestAdoptedPodOfNewNode(t *testing.T) {
+	c := newCluster(t, "", "a")
+	c.run("a", "db", false)
+	c.at(10).start("b", t.TempDir())
+	c.run("b", "db", true)
+	c.at(20).reports("a", "shop/db", "0-9 enforced", "9-10 unknown", "10-20 enforced", "9-10 b unrecorded")
+	c.leave("b")
+	c.reports("a", "shop/db", "0-9 enforced", "9-10 unknown", "10-20 enforced", "9-20 b removed")
+}
+
+func TestMonthOfReplacements(t *testing.T) {
+	const nodes, each = 3000, 14
+	dir := t.TempDir()
+	c := newCluster(t, "")
+	c.must(os.MkdirAll(filepath.Join(dir, "history", "nodes"), 0o700))
+	for i := range nodes {
+		first, last := minute(i*each), minute(i*each+each)
+		type object = map[string]any
+		text, err := json.Marshal(object{"node": fmt.Sprint("n", i), "born": first, "first": first, "seen": last, "summary": object{
+			"until":  last,
+			"states": []object{{"status": "enforced", "ingress": true}},
+			"runs":   []object{{"s": "shop/db", "f": first.UnixMilli(), "l": last.UnixMilli()}, {"s": "shop/web", "f": first.UnixMilli(), "l": last.UnixMilli()}},
+		}})
+		c.must(err)
+		c.must(os.WriteFile(filepath.Join(dir, "history", "nodes", fmt.Sprint(i)), text, 0o600))
+	}
+	c.now = minute(nodes * each)
+	c.start("a", dir)
+	c.reports("a", "shop/db", "0-42000 enforced", "0-42000 n2999 removed")
+	if g := c.exposure("a", "shop/db").Gaps[0]; g.OtherNodes != nodes-1 {
+		t.Errorf("the gap stands for %d other nodes, want all", g.OtherNodes)
+	}
+
+	// The time before the first node is still named.
+	ctx := api.WithScope(t.Context(), api.Scope{Node: api.AllNodes, Report: func(api.Coverage) {}})
+	page, err := c.alive["a"].Query.Records(ctx, api.RecordQuery{Kind: api.RecordCalls, Since: noon.Add(-time.Hour), Service: "shop/other"})
+	if err != nil || len(page.Gaps) != 1 || page.Gaps[0].Reason != api.GapUnrecorded || !page.Gaps[0].Last.Equal(noon) {
+		t.Errorf("got %+v, %v; want a gap until noon", page.Gaps, err)
+	}
+}

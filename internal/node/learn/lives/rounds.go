@@ -1,0 +1,141 @@
+package lives
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/fanout"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/routine"
+)
+
+const (
+	// roundEvery is the interval at which the membership and the protection are checked for changes.
+	roundEvery = 2 * time.Second
+	// sendEvery is the longest time between two summaries.
+	sendEvery = 30 * time.Second
+	// maxPause is the longest time between two comparisons, and between two attempts to reach a node.
+	maxPause = 5 * time.Minute
+	// lastSend limits the delay of a stop.
+	lastSend = 2 * time.Second
+)
+
+// rounds is the state of the periodic work.
+type rounds struct {
+	members map[string]bool
+
+	summary  summary
+	revision uint64   // of the history in summary
+	keepers  []string // that have summary
+
+	pulls     backoff
+	greetings map[string]backoff // of the members that have not answered
+}
+
+// backoff doubles a pause. The zero value is due.
+type backoff struct {
+	next  time.Time
+	pause time.Duration
+}
+
+func (b *backoff) due(now time.Time) bool {
+	if now.Before(b.next) && b.next.Sub(now) <= maxPause {
+		return false
+	}
+	b.pause = min(max(2*b.pause, roundEvery), maxPause)
+	b.next = now.Add(b.pause)
+	return true
+}
+
+// Run exchanges summaries until ctx ends, and then sends the last one. Gossip must outlast it.
+func (l *Tracker) Run(ctx context.Context) error {
+	if l.env.Config.Cluster == nil || l.env.Config.History.Days == 0 {
+		return nil
+	}
+	for l.history.Progress().Born.IsZero() {
+		if !routine.Sleep(ctx, roundEvery/20) {
+			return nil
+		}
+	}
+	l.round(ctx)
+	_ = routine.Every(ctx, roundEvery, func() { l.round(ctx) })
+	l.stop(ctx)
+	return nil
+}
+
+func (l *Tracker) stop(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), lastSend)
+	defer cancel()
+	l.sendSummary(ctx, l.members(), true)
+	l.save()
+}
+
+func (l *Tracker) round(ctx context.Context) {
+	r, members := &l.rounds, l.members()
+	if !maps.Equal(members, r.members) {
+		r.members, r.pulls = members, backoff{}
+	}
+	l.greet(ctx, members)
+	l.witness(members)
+	l.pullEnded(ctx, members)
+	l.sendSummary(ctx, members, false)
+	if r.pulls.due(l.now()) {
+		l.pullAny(ctx)
+		_ = l.add(nil) // for the expiry
+		l.save()
+	}
+}
+
+// greet introduces this node to the members whose lives are unknown. Earlier releases do not answer.
+func (l *Tracker) greet(ctx context.Context, members map[string]bool) {
+	var due []string
+	waiting := map[string]backoff{}
+	l.mu.Lock()
+	for node, alive := range members {
+		if _, answers := l.present[node]; alive && !answers && node != l.env.Config.Node {
+			b := l.rounds.greetings[node]
+			if b.due(l.now()) {
+				due = append(due, node)
+			}
+			waiting[node] = b
+		}
+	}
+	l.mu.Unlock()
+
+	l.rounds.greetings = waiting
+	m := message{Born: l.history.Progress().Born}
+	fanout.Each(ctx, due, func(ctx context.Context, node string) { _ = l.send(ctx, node, m) }) // it stays in waiting
+}
+
+// sendSummary brings the keepers up to date.
+func (l *Tracker) sendSummary(ctx context.Context, members map[string]bool, last bool) {
+	r, now, progress := &l.rounds, l.now(), l.history.Progress()
+	l.mu.Lock()
+	answering := maps.Clone(members)
+	maps.DeleteFunc(answering, func(node string, _ bool) bool { _, answers := l.present[node]; return !answers })
+	l.mu.Unlock()
+
+	keepers := keepersOf(l.env.Config.Node, answering)
+	current := progress.Revision == r.revision && now.Sub(r.summary.Until).Abs() < sendEvery
+	if len(keepers) == 0 || current && !last && slices.Equal(keepers, r.keepers) {
+		return
+	}
+	next, err := r.summary.extended(ctx, l.history, l.cutoff(), now)
+	if err != nil {
+		l.env.Log.Debug("history not summarized", "err", err)
+		return
+	}
+
+	var failed atomic.Bool
+	fanout.Each(ctx, keepers, func(ctx context.Context, node string) {
+		if l.send(ctx, node, message{progress.Born, next, last}) != nil {
+			failed.Store(true)
+		}
+	})
+	r.summary, r.revision, r.keepers = next, progress.Revision, keepers
+	if failed.Load() {
+		r.keepers = nil
+	}
+}
