@@ -1,5 +1,10 @@
 -- Moves the rows of an earlier release, in which "bulkhead" was a view without a retention. The daemons may keep sending.
-RENAME TABLE bulkhead TO bulkhead_old;
+-- It needs space for three copies of the rows. Run one statement at a time, and stop at any error.
+CREATE MATERIALIZED VIEW bulkhead_old ENGINE = MergeTree ORDER BY tuple() AS SELECT line FROM bulkhead_input;
+
+INSERT INTO bulkhead_old SELECT line FROM bulkhead;
+
+DROP TABLE bulkhead;
 
 -- Now run tables.sql, with the retention that you want, and then the rest of this file.
 INSERT INTO bulkhead_input SELECT line FROM bulkhead_old;

@@ -260,13 +260,13 @@ func TestClickHouseMigration(t *testing.T) {
 	}
 
 	insert()
-	for i, sql := range statements(t, "migrate.sql") {
-		c.answers(sql, "")
-		insert()
-		if i == 0 {
+	for _, sql := range statements(t, "migrate.sql") {
+		if strings.Contains(sql, "Now run tables.sql") {
 			c.createTables()
 			insert()
 		}
+		c.answers(sql, "")
+		insert()
 	}
 	c.answers("SELECT count(), countIf(last = time AND firstMilli = lastMilli) FROM bulkhead FINAL", fmt.Sprintf("%d\t%[1]d", rows))
 }

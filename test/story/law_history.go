@@ -2,6 +2,7 @@ package story
 
 import (
 	"cmp"
+	"net/http"
 	"slices"
 	"time"
 )
@@ -42,9 +43,10 @@ type recordedChange struct {
 type gap struct {
 	period
 	Node, Reason string
+	OtherNodes   int
 }
 
-// records returns the rows of one kind from all hosts.
+// records returns the rows of one kind from all hosts, and the gaps of the nodes that were removed.
 func (w *world) records(kind string, since time.Time) (all records) {
 	for _, h := range w.hosts {
 		for more := true; more; more = !all.Next.IsZero() {
@@ -53,12 +55,30 @@ func (w *world) records(kind string, since time.Time) (all records) {
 			all = records{append(all.Calls, page.Calls...), append(all.Changes, page.Changes...), append(all.Gaps, page.Gaps...), page.Next}
 		}
 	}
+	if w.kubernetes {
+		var page records
+		client := &http.Client{Transport: toAllNodes{w.hosts[0].client.Transport}, Timeout: w.hosts[0].client.Timeout}
+		query := toJSON(object{"kind": kind, "since": since, "limit": 1})
+		must(exchange(client, http.MethodPost, "http://bulkhead/v1/records", "application/json", query, &page))
+		all.Gaps = append(all.Gaps, filter(page.Gaps, func(g gap) bool { return g.Reason == "removed" })...)
+	}
 	return all
+}
+
+// toAllNodes makes a daemon answer for its cluster.
+type toAllNodes struct{ http.RoundTripper }
+
+func (t toAllNodes) RoundTrip(r *http.Request) (*http.Response, error) {
+	r = r.Clone(r.Context())
+	r.Header.Set("Bulkhead-Nodes", "*")
+	return t.RoundTripper.RoundTrip(r)
 }
 
 // hasGap reports whether one of some hosts says that its history of a period is incomplete.
 func (r records) hasGap(during period, nodes ...string) bool {
-	return slices.ContainsFunc(r.Gaps, func(g gap) bool { return slices.Contains(nodes, g.Node) && g.overlaps(during) })
+	return slices.ContainsFunc(r.Gaps, func(g gap) bool {
+		return (slices.Contains(nodes, g.Node) || g.OtherNodes > 0) && g.overlaps(during)
+	})
 }
 
 // A pastTurn is a turn as the history has to show it.
@@ -209,9 +229,13 @@ func (k *checker) wasVacant(addr string, during period) bool {
 	return false
 }
 
-// hasCause reports whether a daemon was stopped after a gap began. No story fills a buffer or a disk.
+// hasCause reports whether a daemon was stopped after a gap began, or a new node had pods before its daemon. No story
+// fills a buffer or a disk.
 func (k *checker) hasCause(g gap) bool {
-	return slices.ContainsFunc(k.past, func(t *pastTurn) bool { return t.stopped == g.Node && t.Last.After(g.Time) })
+	return slices.ContainsFunc(k.past, func(t *pastTurn) bool {
+		early := g.Reason == "unrecorded" && t.verb == "replace-node" && t.overlaps(period{g.Last, g.Last})
+		return early || t.stopped == g.Node && t.Last.After(g.Time)
+	})
 }
 
 // changesAreRecorded requires a row for each change that a command has reported or a restore has made, from that time.
