@@ -5,11 +5,15 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"net/netip"
 	"strings"
 	"sync"
 	"testing"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/flow"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
 // standIn answers like a store that has one call on node a, and the history of that node up to a minute. It evaluates no
@@ -92,4 +96,34 @@ func TestStoreAnswersTheGap(t *testing.T) {
 			t.Errorf("%s: the warnings are %s; want one without the password", name, text)
 		}
 	}
+}
+
+func TestStoreAnswersWhatHasExpired(t *testing.T) {
+	store := &standIn{until: 60}
+	server := httptest.NewServer(store)
+	defer server.Close()
+	c := newCluster(t, server.URL, "a")
+	c.run("a", "db", false)
+	n := c.alive["a"]
+	for _, at := range []int{3, 31 * 24 * 60} {
+		packet := flow.Record{Time: c.at(at).now, Workload: "db-1", Event: flow.NewConnection, Direction: policy.Ingress, Count: 1,
+			Client: netip.MustParseAddr("198.51.100.1"), Server: netip.MustParseAddr("192.0.2.1"), Protocol: identity.TCP, Port: 5432}
+		n.Observer.HandleRecord("db-1", packet)
+		n.History.Flush(true)
+	}
+
+	reads := func(calls, gaps int) {
+		t.Helper()
+		for _, sum := range []bool{false, true} {
+			page, err := n.Query.Records(t.Context(), api.RecordQuery{Kind: api.RecordCalls, Since: noon, Sum: sum})
+			if err != nil || len(page.Calls) != calls || len(page.Gaps) != gaps || gaps > 0 && page.Gaps[0].Reason != api.GapExpired {
+				t.Errorf("sum %t: %+v, %v; want %d calls and %d gaps", sum, page, err, calls, gaps)
+			}
+		}
+	}
+	reads(2, 0)
+	store.set(func() { store.until = 2 })
+	reads(2, 1)
+	server.Close()
+	reads(1, 1)
 }
