@@ -97,7 +97,7 @@ func TestClickHouseOutlivesNodes(t *testing.T) {
 	// The names of n1 and n2 return, and that of n3 does not.
 	var killed, forgotten time.Time
 	for _, i := range []string{"1", "2", "3"} {
-		node, peer := "n"+i, map[string]string{"1": "n2", "2": "n1", "3": "n1"}[i]
+		node := "n" + i
 		c.call("job"+i, "b"+i, true)
 		until(t, func() error {
 			if rows, _ := c.calls(api.RecordQuery{Since: since, Service: "shop/job" + i, Direction: "ingress"}); len(rows) == 0 {
@@ -113,17 +113,16 @@ func TestClickHouseOutlivesNodes(t *testing.T) {
 		for _, pod := range []string{"job", "a", "b", "c"} {
 			must(t, c.Detach(t.Context(), "shop/"+pod+i))
 		}
-		if i != "2" {
+		if i == "2" {
+			until(t, func() error {
+				_, err := c.API("n1").ClusterForget(t.Context(), api.ClusterForget{Node: node})
+				return err
+			})
+			forgotten = time.Now()
+		} else {
 			_, err := c.API(node).ClusterLeave(t.Context(), api.ClusterLeave{})
 			must(t, err)
 			c.stopGracefully(node)
-		}
-		until(t, func() error {
-			_, err := c.API(peer).ClusterForget(t.Context(), api.ClusterForget{Node: node})
-			return err
-		})
-		if i == "2" {
-			forgotten = time.Now()
 		}
 		must(t, c.Holding(t.Context(), node, false))
 		must(t, os.RemoveAll(filepath.Join(c.Node(node).Dir, "state")))
