@@ -209,6 +209,8 @@ func TestClickHouseAtScale(t *testing.T) {
 	c.answers(fmt.Sprintf(`INSERT INTO bulkhead_input VALUES ('{"id":"p","kind":"protection","time":"%s","last":"%s","node":"gone0","service":"shop/s42"}')`,
 		end.Add(-time.Minute).UTC().Format(time.RFC3339), end.UTC().Format(time.RFC3339)), "")
 
+	c.answers("SELECT count() = 0 FROM system.merges", "1") // they would take the CPU from the measured queries
+
 	peak := func() int {
 		status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", c.DaemonPID("n1")))
 		must(t, err)
@@ -223,7 +225,10 @@ func TestClickHouseAtScale(t *testing.T) {
 		listed := time.Now()
 		x, err := past.ExposureOf(t.Context(), c.API("n1").Records, past.Selection{Since: since, Until: end, Service: "shop/s42",
 			Includes: func(s string) bool { return s == "shop/s42" }})
-		must(t, err)
+		if err != nil || len(x.Services) == 0 {
+			status, _ := c.run("status")
+			t.Fatalf("%d days: no report: %v\n%s", days, err, status)
+		}
 		summed := 0
 		for _, caller := range x.Services[0].Callers {
 			summed += int(caller.Count)

@@ -90,6 +90,9 @@ func readPage[T any](ctx context.Context, s *Store, f *history.Filter, limit int
 	conditions := append(during(f.Kind, f.Since, f.Until, nodes), narrowing(f)...)
 	if !f.Page.IsZero() {
 		conditions = append(conditions, fmt.Sprintf("firstMilli %s %d", starts, milli(f.Page)))
+		if !f.Newest {
+			conditions = append(conditions, fromDay(f.Page))
+		}
 	}
 
 	sql := fmt.Sprintf("SELECT firstMilli%s ORDER BY firstMilli %s LIMIT %d, 1", from(conditions, searching(f)), order, limit)

@@ -32,16 +32,19 @@ func joined[T any](list []T, separator string, format func(T) string) string {
 
 func milli(t time.Time) int64 { return max(t.UnixMilli(), 0) }
 
-// second returns a value for the columns time and last, by which the server skips partitions and granules.
+// second returns a DateTime. It is not on the first day of the epoch, which has no date in western time zones.
 func second(t time.Time) string {
-	return fmt.Sprintf("toDateTime(%d)", min(max(t.Unix(), 0), math.MaxInt32))
+	return fmt.Sprintf("toDateTime(%d)", min(max(t.Unix(), 24*60*60), math.MaxInt32))
 }
+
+// fromDay returns the condition by which the server skips earlier days. It must repeat the expression of the table's key.
+func fromDay(t time.Time) string { return "toDate(last) >= toDate(" + second(t) + ")" }
 
 // during returns the conditions for the rows of a kind that overlap a period, on some nodes.
 func during(kind string, since, until time.Time, nodes Nodes) []string {
 	out := []string{
 		"kind = " + data(kind),
-		fmt.Sprintf("last >= %s AND lastMilli >= %d", second(since), milli(since)),
+		fmt.Sprintf("%s AND lastMilli >= %d", fromDay(since), milli(since)),
 		fmt.Sprintf("time <= %s AND firstMilli <= %d", second(until), milli(until)),
 	}
 	if nodes.Only != "" {
