@@ -169,7 +169,7 @@ func addNonMembers(reports map[string]Report, view *identity.View, roster *fanou
 	for _, w := range view.Workloads {
 		_, reported := reports[w.Node]
 		_, exists := view.Nodes[w.Node]
-		lacksReport := exists && !reported && roster.Of(w.Node) != fanout.NodeRemoved
+		lacksReport := exists && !reported && roster.OfListed(w.Node) != fanout.NodeRemoved
 		onPodNetwork := w.Source == identity.SourceKube && !w.HostNetwork && len(w.Addrs) > 0
 		if lacksReport && onPodNetwork {
 			reports[w.Node] = Report{Gaps: []string{"it runs pods but is not a gossip member, so its connections are unknown"}}

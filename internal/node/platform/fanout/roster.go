@@ -67,3 +67,11 @@ func (r *Roster) Of(node string) Presence {
 	}
 	return inGossip
 }
+
+// OfListed is like Of for a node that the inventory lists. Without an API server, only that shows that it still exists.
+func (r *Roster) OfListed(node string) Presence {
+	if r.view == nil {
+		return max(r.members[node], NodeMissing)
+	}
+	return r.Of(node)
+}
