@@ -63,6 +63,23 @@ func WithRecorded(h api.ObjectHistory, recorded []api.RecordedChange) api.Object
 	return h
 }
 
+// WithKept continues Earlier with the changes that other nodes have seen before this node's first. They are given newest first.
+func WithKept(h api.ObjectHistory, kept []api.ObjectChange) api.ObjectHistory {
+	own, first := h.Earlier, h.Since+1
+
+	// A new node finds all objects at its start. That is no change if their real ones are known.
+	if n := len(own); n > 0 && own[n-1].Late && !slices.ContainsFunc(own[n-1].Policies, func(e api.PolicyEdit) bool { return e.Before != "" }) {
+		own = own[:n-1]
+	}
+	if n := len(own); n > 0 {
+		first = own[n-1].Number
+	}
+	if i := slices.IndexFunc(kept, func(c api.ObjectChange) bool { return c.Number < first }); i >= 0 {
+		h.Earlier = slices.Concat(own, kept[i:])
+	}
+	return h
+}
+
 // OmittedText stands for an earlier version of a policy that a record lacks. An empty text would mean that it was created.
 const OmittedText = "# too long to be recorded\n"
 

@@ -140,5 +140,5 @@ func (q *Service) ObjectHistory(ctx context.Context) (api.ObjectHistory, error) 
 	if err != nil {
 		q.Log.Warn("recorded changes not read", "err", err)
 	}
-	return history.WithRecorded(out, recorded.Changes), nil
+	return history.WithKept(history.WithRecorded(out, recorded.Changes), q.Kubernetes.KeptChanges()), nil
 }

@@ -22,6 +22,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/config"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/env"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/health"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/ledger"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/routine"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/store"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/share/kubesync/leader"
@@ -134,6 +135,7 @@ func NewAPI(e env.Env, desired *desired.State, dp *dataplane.Manager, inventory 
 		orphans:      orphans{pods: map[string]identity.Workload{}},
 	}
 	k.inventory.kubernetes = k
+	k.history.kept = ledger.Register(e.Ledger, "changes", keptRules)
 	k.history.since = uint64(k.now().Unix()) - 1 // changes are numbered by their time; see nextNumber
 	if k.gatesNode() {
 		k.health.Block("kubernetes", "pods and policies have not been read from the Kubernetes API yet; see bulkhead status")

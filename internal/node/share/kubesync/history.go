@@ -10,6 +10,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/desired"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/ledger"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/store"
 	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
 	"github.com/bulkhead-firewall/bulkhead/kube/live"
@@ -38,6 +39,7 @@ type history struct {
 	edited  map[string]bool    // the objects of the latest change, by objectKey
 
 	recorded func(*desired.Plan, api.RecordedChange) // see OnChange
+	kept     *ledger.Table[api.ObjectChange]         // nil on a single node
 }
 
 // History returns the recent changes to policies and mode labels. A change is recorded after it becomes active, so
@@ -129,6 +131,7 @@ func (h *history) record(p *desired.Plan, objects map[string]*live.Object, now t
 	h.recorded(p, api.RecordedChange{Number: c.Number, Who: who})
 	h.last = now
 	h.sizes[latest] += size
+	h.keep(*c, h.sizes[latest])
 	for key := range keys {
 		h.edited[key] = true
 	}

@@ -1,0 +1,71 @@
+package kubesync
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	changelog "github.com/bulkhead-firewall/bulkhead/internal/model/history"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/ledger"
+)
+
+// Every node notes the changes of objects in the ledger, so that a new node can list and undo the earlier ones.
+
+const (
+	keepChanges = 35 * 24 * time.Hour
+	// maxKeptTexts limits the bytes of a change whose earlier texts are kept.
+	maxKeptTexts = 128 << 10
+)
+
+var keptRules = ledger.Rules[api.ObjectChange]{
+	Merge: func(a, b api.ObjectChange) api.ObjectChange {
+		return slices.MinFunc([]api.ObjectChange{a, b}, mostCompleteFirst)
+	},
+	Until: func(c api.ObjectChange) time.Time { return c.Time.Add(keepChanges) },
+	Bytes: maxObjectHistoryBytes,
+}
+
+func mostCompleteFirst(a, b api.ObjectChange) int {
+	return cmp.Or(cmp.Compare(len(b.Policies)+len(b.Modes), len(a.Policies)+len(a.Modes)), a.Time.Compare(b.Time))
+}
+
+// keep notes the current state of a change, which has a size in bytes.
+func (h *history) keep(c api.ObjectChange, size int) {
+	if size > maxKeptTexts {
+		c.Policies = slices.Clone(c.Policies)
+		for i, e := range c.Policies {
+			if e.Before != "" {
+				c.Policies[i].Before = changelog.OmittedText
+			}
+		}
+	}
+	h.kept.Note(strconv.FormatUint(c.Number, 10), c)
+}
+
+// KeptChanges returns the changes that any node has seen, including removed ones, newest first.
+func (k *API) KeptChanges() []api.ObjectChange {
+	return withoutRepeats(slices.Collect(maps.Values(k.history.kept.All())))
+}
+
+// withoutRepeats sorts changes, and omits those that are part of another. Nodes can differ by a second in the number of
+// a deletion, and in where they end a change.
+func withoutRepeats(all []api.ObjectChange) (out []api.ObjectChange) {
+	slices.SortFunc(all, mostCompleteFirst)
+	for _, c := range all {
+		includesIt := func(other api.ObjectChange) bool {
+			return other.Time.Sub(c.Time).Abs() < recentWrite && isSubset(c.Policies, other.Policies) && isSubset(c.Modes, other.Modes)
+		}
+		if !slices.ContainsFunc(out, includesIt) {
+			out = append(out, c)
+		}
+	}
+	slices.SortFunc(out, func(a, b api.ObjectChange) int { return cmp.Compare(b.Number, a.Number) })
+	return out
+}
+
+func isSubset[T comparable](part, whole []T) bool {
+	return !slices.ContainsFunc(part, func(v T) bool { return !slices.Contains(whole, v) })
+}
