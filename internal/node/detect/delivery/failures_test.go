@@ -113,7 +113,8 @@ func TestProbe(t *testing.T) {
 	}
 	var out strings.Builder
 	err := Probe(t.Context(), &cfg, &out)
-	want := fmt.Sprintf("webhook %s: failed: the receiver returned 503 Service Unavailable: \nwebhook %s: delivered\n", down.Listener.Addr(), up.Listener.Addr())
+	const omitted = "  with severity: high, it leaves out low and medium alerts, which include most blocked calls and lookups\n"
+	want := fmt.Sprintf("webhook %s: failed: the receiver returned 503 Service Unavailable: \n"+omitted+"webhook %s: delivered\n"+omitted, down.Listener.Addr(), up.Listener.Addr())
 	if fmt.Sprint(err) != "1 of 2 sinks failed" || out.String() != want {
 		t.Errorf("%v:\n%s", err, &out)
 	}

@@ -15,7 +15,14 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// Probe sends a test alert to every sink, bypassing the queue, and prints one line for each.
+// leftOut describes the alerts that a sink does not get, by its severity.
+var leftOut = map[alert.Severity]string{
+	alert.Medium:   "low alerts, such as the calls that mode alert lets through",
+	alert.High:     "low and medium alerts, which include most blocked calls and lookups",
+	alert.Critical: "low, medium and high alerts, which include blocked calls, scans and most other attacks",
+}
+
+// Probe sends a test alert to every sink, bypassing the queue. It prints each result, and the alerts that the sink leaves out.
 func Probe(ctx context.Context, cfg *config.Config, out io.Writer) error {
 	if len(cfg.Sinks) == 0 {
 		return errors.New("the configuration has no sinks")
@@ -30,6 +37,9 @@ func Probe(ctx context.Context, cfg *config.Config, out io.Writer) error {
 			result = "sent; UDP does not confirm delivery"
 		}
 		fmt.Fprintf(out, "%s %s: %s\n", c.Kind, c.Host(), result)
+		if omitted := leftOut[c.Severity]; omitted != "" {
+			fmt.Fprintf(out, "  with severity: %s, it leaves out %s\n", c.Severity, omitted)
+		}
 	}
 	if failed > 0 {
 		return fmt.Errorf("%d of %d sinks failed", failed, len(cfg.Sinks))
