@@ -115,6 +115,8 @@ type Alert struct {
 
 	remedy remedy // the typed form of Advice; zero if it suggests no command, or the alert was decoded
 
+	quarantined bool // copied to [Edge.Quarantined]
+
 	sharedWith string // copied to [Edge.SharedWith]
 
 	closedPort bool // the server is a workload that does not listen on the port
@@ -141,7 +143,7 @@ type Details struct {
 	Sweep     bool       `json:"sweep,omitempty"`     // port-scan: many of the ports listen, and policy denies them
 	Changes   []string   `json:"changes,omitempty"`   // the changes of its network or programs that can be allowed for the service
 	Responses []Response `json:"responses,omitempty"` // automatic responses
-	Commands  []string   `json:"commands,omitempty"`  // those of the advice that allow, deny or show the alert
+	Commands  []string   `json:"commands,omitempty"`  // those of the advice that allow, deny or show the alert, or quarantine its workloads
 
 	// the alert's own ID; set if ID is that of an incident that another service or an earlier alert started
 	ClientID string `json:"clientID,omitempty"`
@@ -152,7 +154,7 @@ type Response struct {
 	Time time.Time `json:"time"`
 	Text string    `json:"text"`
 
-	QuarantineUntil time.Time `json:"quarantineUntil,omitzero"` // set if a user requests a quarantine
+	QuarantineUntil time.Time `json:"quarantineUntil,omitzero"` // set if a user requests a quarantine from a node of an earlier release
 }
 
 // Edge aggregates the connections of one service to one port of a server.
@@ -178,6 +180,8 @@ type Edge struct {
 	SharedWith  string `json:"sharedWith,omitempty"`  // the allowed name whose address let this denied name pass
 	Until       string `json:"until,omitempty"`       // the change that caused the denial, and the command to roll it back
 	Change      string `json:"change,omitempty"`      // that change without the command; the same on all nodes
+
+	Quarantined bool `json:"quarantined,omitempty"` // a quarantine blocked its latest connection
 
 	Clients Addresses `json:"clients,omitempty"` // the first outside clients
 

@@ -40,6 +40,9 @@ type Case struct {
 	Worked     time.Time     // when the edge was first seen, if earlier connections on it were answered; otherwise zero
 	Answered   bool          // the server accepted this connection
 	Repeat     bool          // the record only adds to the count of an event that was already reported; it never starts a new alert
+
+	ClientQuarantined bool // a quarantine denies the client's egress
+	ServerQuarantined bool // a quarantine denies this client at the server
 }
 
 // Judge decides which cases raise an alert. It is safe for concurrent use.

@@ -135,6 +135,7 @@ func edgeOf(a *Alert) Edge {
 		ruled:    a.ruled,
 	}
 	e.SharedWith = a.sharedWith
+	e.Quarantined = a.quarantined
 	if e.Server == "world" && a.Server.Addr.IsValid() {
 		e.Server = a.Server.Addr.String()
 	}

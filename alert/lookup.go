@@ -20,6 +20,8 @@ type Lookup struct {
 	Rule     string // the Deny rule that would block a call to the name, if any
 	Stopped  bool
 	Searched []string // the name under each search domain, if that was stopped too
+
+	Quarantined bool // a quarantine stopped it
 }
 
 // Alert describes the lookup. Server.Name is set only if the alert is about one name that can be allowed.
@@ -46,6 +48,10 @@ func (l Lookup) Alert(node string) Alert {
 	a.Advice = "find out what runs in " + a.Client.name()
 
 	switch {
+	case l.Quarantined:
+		a.foldKey = "quarantine" // whatever the name is, because none can be allowed
+		a.Reason = fmt.Sprintf("%s is in quarantine, and looks up names such as %s: %s", client, l.Name, outcome)
+		a.Advice = quarantineAdvice()
 	case l.Domain != "":
 		if l.Stopped {
 			a.Severity = High

@@ -108,6 +108,9 @@ func (e *Edge) merge(o Edge) {
 	reported := e.by[0] + max(e.by[policy.Egress], e.by[policy.Ingress])
 	e.Count = max(e.Count, o.Count, reported)
 	e.FirstLetThrough, e.LastLetThrough = e.events().with(o.events()).letThrough()
+	if o.Last.After(e.Last) {
+		e.Quarantined = o.Quarantined
+	}
 	e.First = ordered.Earlier(e.First, o.First)
 	e.Last = ordered.Later(e.Last, o.Last)
 	e.Verdict = max(e.Verdict, o.Verdict)

@@ -170,6 +170,11 @@ func (a *Alert) explainDenial(c *Case, k flow.Key) {
 		a.Severity = Severity(side.Severity)
 	}
 
+	if a.quarantined = c.ClientQuarantined || c.ServerQuarantined && dir == policy.Ingress; a.quarantined {
+		a.Advice = quarantineAdvice()
+		return
+	}
+
 	// A Deny rule at the other end also defeats the command that allows the call.
 	for _, end := range []policy.SideDecision{side, c.Decision.Egress, c.Decision.Ingress} {
 		if a.ruled = end.Rule != "" && end.Verdict != policy.Allow; a.ruled {

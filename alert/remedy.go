@@ -75,8 +75,11 @@ func (a *Alert) currentRemedy() remedy {
 	if !a.allowable() {
 		return a.firstRemedy(a.ID)
 	}
+	if a.OnlyQuarantined() {
+		return remedy{intro: quarantineAdvice()}
+	}
 	edges := a.Details.Edges
-	currentEdges := len(a.Details.current())
+	currentEdges := len(a.Details.decidable())
 	obstacle := a.remedy.obstacle
 	block := !a.isOutage() && obstacle == ""
 	fix := cmp.Or(a.Fix, legacyFix(a.Advice))
@@ -90,6 +93,8 @@ func (a *Alert) currentRemedy() remedy {
 		return remedy{obstacle: obstacle, intro: "if this is expected: ", allow: true, block: block}
 	case fix != "":
 		return remedy{intro: "if this is expected: ", allow: true, outro: ", or " + fix}
+	case a.Advice == quarantineAdvice(): // since its first event, the quarantine has ended, and policy denies the call
+		return remedy{intro: "if this is expected: ", allow: true, block: block}
 	}
 	return a.firstRemedy(a.ID)
 }

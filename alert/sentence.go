@@ -38,6 +38,7 @@ func (a Alert) forDelivery() Alert {
 	}
 	a.Details.Commands = a.currentCommands()
 	a.Advice = a.currentAdvice()
+	a.adviseQuarantine()
 	a.Title = TitleOf(&a)
 	a.explainProgram()
 	return a

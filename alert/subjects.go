@@ -20,10 +20,11 @@ func (a *Alert) Subjects() (out []string) {
 		}
 	}
 	if a.allowable() {
-		for _, e := range a.Details.current() {
+		edges := a.Details.decidable()
+		for _, e := range edges {
 			add(e.subject(serverName(e)))
 		}
-		if edges := a.Details.current(); len(edges) > 0 && edges[0].Clients != "" {
+		if len(edges) > 0 && edges[0].Clients != "" {
 			add(clientSubject(edges[0].deniedClients()[0]))
 		}
 	}

@@ -114,8 +114,7 @@ func (s *sweep) alert(latest *Alert) Alert {
 	}
 	a.Reason = fmt.Sprintf("%s tried %d ports of %s in %s that it never used before; %s", a.Client.name(), a.Ports,
 		count.Of(len(services), "service", "services"), count.Of(len(namespaces), "namespace", "namespaces"), outcome)
-	a.Advice = fmt.Sprintf("find out what runs in %s; to cut it off: %s; to list its attempts: %s",
-		a.Client.name(), command.Quarantine(a.ownID()), command.Review(a.Client.service()))
+	a.Advice = fmt.Sprintf("find out what runs in %s; to list its attempts: %s", a.Client.name(), command.Review(a.Client.service()))
 	return a
 }
 

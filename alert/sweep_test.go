@@ -36,7 +36,7 @@ func TestSweep(t *testing.T) {
 				t.Errorf("%s: got %s, want only %s", tt.name, line(a), tt.want)
 			}
 		}
-		offers := strings.Contains(got[0].Advice, "alerts quarantine "+got[0].ID) && len(got[0].Subjects()) == 0
+		offers := strings.Contains(got[0].Advice, "bulkhead quarantine "+got[0].ID) && len(got[0].Subjects()) == 0
 		if tt.want == PortScan && (len(got) != 1 || got[0].Severity != High || got[0].Ports != tt.ports || !offers) {
 			t.Errorf("%s: got %+v, want one high alert that offers a quarantine and no permission", tt.name, got)
 		}

@@ -18,7 +18,7 @@ type AlertMark struct {
 	Mute  *time.Time `json:"mute,omitempty"`  // nothing is sent until then
 	Learn bool       `json:"learn,omitempty"` // accept its edges and changes: baselines and generated policies include them
 
-	Quarantine string `json:"quarantine,omitempty"` // port-scan: cut off its workloads for this duration, such as "1h"
+	Quarantine string `json:"quarantine,omitempty"` // cut off its workloads for this duration, at most "24h"; see PathQuarantines
 
 	Servers []string `json:"servers,omitempty"` // only these servers or subjects, such as "shop/db:TCP/5432": Ack waits for the others; empty: all
 	Message string   `json:"message,omitempty"` // the reason, for the audit log

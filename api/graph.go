@@ -69,6 +69,8 @@ type GraphNode struct {
 
 	Protection Protection `json:"protection,omitzero"` // of a service with running workloads
 
+	Quarantined int `json:"quarantined,omitempty"` // the number of its running workloads that are in quarantine
+
 	HostNetwork bool `json:"hostNetwork,omitempty"` // a service whose connections appear as those of its nodes
 	// RestrictsLookups is set for a service whose workloads can resolve only the outside names that policy lists.
 	RestrictsLookups bool `json:"restrictsLookups,omitempty"`

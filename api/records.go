@@ -85,7 +85,7 @@ const (
 	EditMode       = "mode"             // of a service, or of all if there is no name
 	EditModeLabel  = "mode label"       // of a Namespace, or its annotation for the named service
 	EditSwitch     = "emergency switch" // the values are on and off
-	EditQuarantine = "quarantine"       // of a workload; the value is the reason
+	EditQuarantine = "quarantine"       // of a workload or a service; the value is the reason
 )
 
 // Widening states that a change let a service accept or make calls that it could not before.

@@ -118,9 +118,19 @@ func (d *Daemon) FollowAlerts(ctx context.Context, kind string, limit int, send 
 	return d.node.Alerting.FollowAlerts(ctx, kind, limit, send)
 }
 
-// MarkAlert acknowledges or mutes an alert, or learns its connections.
+// MarkAlert acknowledges or mutes an alert, learns its connections, or cuts off its workloads.
 func (d *Daemon) MarkAlert(ctx context.Context, m api.AlertMark) (api.AlertMarked, error) {
-	return d.node.Alerting.MarkAlert(ctx, m)
+	return d.node.Query.MarkAlert(ctx, m)
+}
+
+// Quarantines lists the quarantines of all nodes.
+func (d *Daemon) Quarantines(ctx context.Context) (api.Quarantines, error) {
+	return d.node.Query.Quarantines(ctx)
+}
+
+// Quarantine sets or lifts quarantines, and waits until the nodes of their workloads confirm that.
+func (d *Daemon) Quarantine(ctx context.Context, r api.QuarantineRequest) (api.QuarantineResult, error) {
+	return d.node.Query.Quarantine(ctx, r)
 }
 
 // ClusterForget removes a node permanently, or allows it to rejoin.

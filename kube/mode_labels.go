@@ -13,6 +13,9 @@ const (
 	ModeLimitAnnotation = "bulkhead.dev/workload-mode-limit"
 )
 
+// QuarantineAnnotation lists the quarantines of a Namespace's services and pods. It needs the same right as their modes.
+const QuarantineAnnotation = "bulkhead.dev/quarantine"
+
 // ModeLimit is the key of [ModeLimitAnnotation] in the result of [ModeLabels]. No service has this name.
 const ModeLimit = "*"
 

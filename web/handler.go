@@ -28,7 +28,7 @@ var dist embed.FS
 var paths = []string{
 	api.PathStatus, api.PathWorkloads, api.PathFlows, api.PathGraph, api.PathPolicies, api.PathGenerate, api.PathPreview,
 	api.PathHistory, api.PathConfirm, api.PathModes, api.PathAlerts, api.PathAlertMark, api.PathAlertChange, api.PathExplain,
-	api.PathLearning, api.PathReview, api.PathProposal, api.PathExposure, api.PathRecords,
+	api.PathLearning, api.PathReview, api.PathProposal, api.PathExposure, api.PathRecords, api.PathQuarantines,
 }
 
 // contentPolicy allows only the page's own resources, and prevents text from being interpreted as markup or code. The

@@ -147,6 +147,12 @@ type exposureMeasurer interface {
 	Exposure(ctx context.Context, r api.ExposureRequest) (api.Exposure, error)
 }
 
+// quarantiner is a Backend that can cut workloads off.
+type quarantiner interface {
+	Quarantines(ctx context.Context) (api.Quarantines, error)
+	Quarantine(ctx context.Context, r api.QuarantineRequest) (api.QuarantineResult, error)
+}
+
 // edgeForgetter is a Backend that can remove learned edges.
 type edgeForgetter interface {
 	ForgetEdges(ctx context.Context, r api.ForgetRequest) (api.ForgetResult, error)

@@ -97,6 +97,10 @@ func (s *Server) addOptionalRoutes(m *http.ServeMux) {
 	if b, ok := b.(edgeForgetter); ok {
 		m.HandleFunc("POST "+api.PathEdgesForget, serveJSON(s, b.ForgetEdges))
 	}
+	if b, ok := b.(quarantiner); ok {
+		m.HandleFunc("GET "+api.PathQuarantines, serveGet(s, b.Quarantines))
+		m.HandleFunc("POST "+api.PathQuarantines, serveJSON(s, b.Quarantine))
+	}
 	if b, ok := b.(AlertBackend); ok {
 		m.HandleFunc("POST "+api.PathAlertMark, serveJSON(s, b.MarkAlert))
 		m.HandleFunc("POST "+api.PathAlertChange, serveJSON(s, b.AlertChange))

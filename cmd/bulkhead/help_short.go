@@ -16,10 +16,10 @@ import (
 // marked as hidden, so that completion, suggestions, the man pages and the reference still have them.
 var mainCommands = map[string][]string{
 	"": {
-		"protect", "exposure", "alerts", "explain", "allow", "deny", "undo", "mode", "graph", "ui", "policy",
-		"status", "doctor",
+		"protect", "exposure", "alerts", "explain", "allow", "deny", "undo", "quarantine", "mode", "graph", "ui",
+		"policy", "status", "doctor",
 	},
-	"alerts": {"show", "ack", "mute", "quarantine"},
+	"alerts": {"show", "ack", "mute"},
 	"policy": {"get", "apply", "delete", "generate", "simulate", "lint", "test", "convert"},
 }
 
@@ -51,14 +51,14 @@ func pathOf(cmd *cobra.Command) string {
 func printShortHelp(w io.Writer, cmd *cobra.Command, names []string) {
 	program := cmd.Root().CommandPath()
 	if cmd.HasParent() {
-		fmt.Fprintln(w, cmp.Or(cmd.Long, cmd.Short))
+		fmt.Fprintf(w, "%s\n\n", cmp.Or(cmd.Long, cmd.Short))
 	} else {
 		fmt.Fprintf(w, "%s.\n", cmd.Short)
 		fmt.Fprintf(w, "  To begin:                   %s protect -n NAME\n", program)
 		fmt.Fprintf(w, "  To allow all traffic now:   %s mode --all learn\n", program)
 	}
 
-	fmt.Fprintf(w, "\nUsage: %s [command] [flags]\n", cmd.CommandPath())
+	fmt.Fprintf(w, "Usage: %s [command] [flags]\n", cmd.CommandPath())
 	for _, name := range names {
 		sub, _, err := cmd.Find([]string{name})
 		cli.Must(err)

@@ -30,7 +30,7 @@ var globalFlags = []struct {
 // commandsUsing maps each combination of flag groups to the commands that use exactly those groups.
 var commandsUsing = map[flagGroups][]string{
 	allFlags: {
-		"allow", "deny", "exposure",
+		"allow", "deny", "exposure", "quarantine",
 		"alerts", "alerts show", "explain", "export", "flows", "flows forget", "flows import", "graph", "learn", "mode", "names",
 		"policy apply", "policy delete", "policy diff", "policy generate", "policy get", "policy history", "policy promote",
 		"policy rollback", "policy shadow", "policy simulate", "protect", "review", "review accept", "review refuse", "top", "trace",

@@ -91,7 +91,7 @@ Exit codes: 0 success, 1 error, 2 invalid usage, 3 refused or denied, 4 further 
 	a.addCommands(root)
 	cli.ExtendDurations(root)
 	cli.Namespaced(root, "workloads", "graph", "flows", "top", "names", "alerts", "learn", "review", "mode", "protect",
-		"exposure", "policy get", "policy shadow", "policy delete", "policy promote")
+		"exposure", "quarantine", "policy get", "policy shadow", "policy delete", "policy promote")
 	moveRareFlagsToTopic(root)
 	shortenHelp(root)
 	wrapHelp(root)
@@ -108,6 +108,7 @@ func (a *app) addCommands(root *cobra.Command) {
 		trafficcmd.Graph(a.Env),
 		nodecmd.UI(a.Env),
 		alertcmd.Alerts(a.Env),
+		alertcmd.Quarantine(a.Env),
 		trafficcmd.Explain(a.Env),
 		changecmd.Undo(a.Env),
 		changecmd.Mode(a.Env),

@@ -36,6 +36,8 @@ type Object struct {
 	Machine string    // changes when the object is created again, and when its machine is reinstalled or boots
 	Leaving bool      // it is being deleted, or a taint announces the end of its machine
 
+	Quarantines string // the value of a namespace's [kube.QuarantineAnnotation]
+
 	// These fields are set only for Bulkhead's own kinds, and are not part of Data.
 	Generation      int64
 	ResourceVersion string
@@ -134,6 +136,7 @@ func readTrimmed(kind Kind, order []string, decode func(into any) error) (*item,
 	case Namespaces:
 		o.Labels = kube.NamespaceLabels(&corev1.Namespace{ObjectMeta: m})
 		o.Modes = kube.ModeLabels(m.Labels, m.Annotations)
+		o.Quarantines = m.Annotations[kube.QuarantineAnnotation]
 	case Nodes:
 		spec := corev1.NodeSpec{PodCIDR: t.Spec.PodCIDR, PodCIDRs: t.Spec.PodCIDRs}
 		o.Node, o.Wrong = kube.Node(&corev1.Node{ObjectMeta: m, Spec: spec, Status: corev1.NodeStatus{Addresses: t.Status.Addresses}})

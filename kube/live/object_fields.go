@@ -44,7 +44,7 @@ func (a *annotations) UnmarshalJSON(data []byte) error {
 	err := json.Unmarshal(data, (*map[string]string)(a))
 	maps.DeleteFunc(*a, func(key, _ string) bool {
 		used := key == staticUID || key == initialEnd || kube.IsOverlayAnnotation(key) ||
-			key == kube.ModeLimitAnnotation || strings.HasPrefix(key, kube.ModeAnnotationPrefix)
+			key == kube.QuarantineAnnotation || key == kube.ModeLimitAnnotation || strings.HasPrefix(key, kube.ModeAnnotationPrefix)
 		return !used
 	})
 	return err

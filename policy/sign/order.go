@@ -11,19 +11,23 @@ import (
 
 // The kinds of orders.
 const (
-	KindRemoval = "Removal"
-	KindMode    = "Mode"
+	KindRemoval    = "Removal"
+	KindMode       = "Mode"
+	KindQuarantine = "Quarantine"
 )
 
-// Order is a document that removes a policy or sets a mode. If policies must be signed, orders must be signed too. A
-// signed removal cannot be undone by submitting the old signed policy again.
+// Order is a document that removes a policy, sets a mode, or sets or lifts a quarantine. If policies must be signed, orders
+// must be signed too. A signed removal cannot be undone by submitting the old signed policy again.
 type Order struct {
-	Kind      string // KindRemoval or KindMode
+	Kind      string // KindRemoval, KindMode or KindQuarantine
 	Namespace string // the namespace of the policy or service; empty for a cluster-wide policy, or for all services if Name is "*"
-	Name      string // the name of the policy or service
-	Of        string // for a Removal, the kind of the policy
+	Name      string // the name of the policy, service or workload
+	Of        string // for a Removal, the kind of the policy; for a Quarantine, service or workload
 	Shadow    bool   // for a Removal, whether to remove the policy's shadow
 	Mode      string // for a Mode: learn, alert, enforce, or [DefaultMode]
+	Until     string // for a Quarantine, its end as in RFC 3339; empty if it has none
+	Alert     string // for a Quarantine, the alert whose acknowledgement ends it
+	Lift      bool   // for a Quarantine, whether to end it
 }
 
 // DefaultMode is the Mode that clears a service's own mode setting.
@@ -44,6 +48,15 @@ func (o Order) Text() []byte {
 	fmt.Fprintf(&b, "  kind: %q\n", o.Of)
 	if o.Shadow {
 		b.WriteString("  shadow: true\n")
+	}
+	if o.Until != "" {
+		fmt.Fprintf(&b, "  until: %q\n", o.Until)
+	}
+	if o.Alert != "" {
+		fmt.Fprintf(&b, "  alert: %q\n", o.Alert)
+	}
+	if o.Lift {
+		b.WriteString("  lift: true\n")
 	}
 	return []byte(b.String())
 }
@@ -67,7 +80,7 @@ type Written struct {
 // numbers preserved. It includes unreadable documents, so that the policy parser reports them.
 func Orders(text []byte) (rest []byte, orders []Written, err error) {
 	has := func(word string) bool { return bytes.Contains(text, []byte(word)) }
-	mayHaveOrders := has(policy.NativeVersion) && (has(KindRemoval) || has(KindMode))
+	mayHaveOrders := has(policy.NativeVersion) && (has(KindRemoval) || has(KindMode) || has(KindQuarantine))
 	if !mayHaveOrders {
 		return text, nil, nil
 	}
@@ -91,7 +104,7 @@ func Orders(text []byte) (rest []byte, orders []Written, err error) {
 
 // Order returns the document as an order, or nil if it is of another kind. Unknown fields are errors.
 func (d *Document) Order() (*Order, error) {
-	isOrder := d.kind == KindRemoval || d.kind == KindMode
+	isOrder := d.kind == KindRemoval || d.kind == KindMode || d.kind == KindQuarantine
 	if !isOrder || d.content["apiVersion"] != policy.NativeVersion {
 		return nil, nil
 	}
@@ -103,13 +116,20 @@ func (d *Document) Order() (*Order, error) {
 	f.only("metadata.", meta, "name", "namespace", "annotations", "labels")
 	o.Name = f.text("metadata.", meta, "name")
 	o.Namespace = f.text("metadata.", meta, "namespace")
-	if o.Kind == KindMode {
+	switch o.Kind {
+	case KindMode:
 		f.only("spec.", spec, "mode")
 		o.Mode = f.text("spec.", spec, "mode")
 		if _, err := policy.ParseMode(o.Mode); err != nil && o.Mode != DefaultMode {
 			f.fail("spec.mode %q: want learn, alert, enforce or %s", o.Mode, DefaultMode)
 		}
-	} else {
+	case KindQuarantine:
+		f.only("spec.", spec, "kind", "until", "alert", "lift")
+		o.Of = f.text("spec.", spec, "kind")
+		o.Until = f.text("spec.", spec, "until")
+		o.Alert = f.text("spec.", spec, "alert")
+		o.Lift, _ = spec["lift"].(bool)
+	default:
 		f.only("spec.", spec, "kind", "shadow")
 		o.Of = f.text("spec.", spec, "kind")
 		o.Shadow, _ = spec["shadow"].(bool)

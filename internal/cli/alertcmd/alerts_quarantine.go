@@ -2,7 +2,6 @@ package alertcmd
 
 import (
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -11,33 +10,42 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/count"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 )
 
+// alertQuarantine is like "quarantine ALERT", with the defaults and the JSON of earlier releases. It works with their daemons.
 func (a *app) alertQuarantine() *cobra.Command {
 	var duration time.Duration
 	var yes, dryRun bool
 	cmd := &cobra.Command{
-		Use:   "quarantine ID",
-		Short: "Cut off the workloads of a port-scan alert for a while",
-		Long: `Cut off the workloads of a port-scan alert. They reach nothing, and lose all clients but their node.
-Their nodes confirm the quarantine in the alert. It ends after --for, or when you acknowledge the alert.`,
+		Use:               "quarantine ID",
+		Short:             "Cut off the workloads of an alert for a while",
+		Long:              `Like "bulkhead quarantine ID --for 1h". The quarantine also ends when you acknowledge the alert.`,
 		ValidArgsFunction: a.OneOf(a.alertIDs),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) != 1 {
 				return cli.Usage(cmd, "one alert ID is required")
 			}
-			id := args[0]
-			if !yes || dryRun {
-				workloads, err := a.scanners(cmd, id)
-				if err != nil {
-					return err
-				}
-				names := quote.Text(strings.Join(workloads, ", "))
-				effect := fmt.Sprintf("the connections from and to %s for %s", names, duration)
-				if dryRun {
-					return a.Print(workloads, func() { fmt.Fprintln(a.Out, "would cut", effect) })
-				}
+			id, outcome := args[0], "in quarantine"
+			preview, err := a.Client().Quarantine(cmd.Context(), api.QuarantineRequest{Alert: id, For: duration.String(), DryRun: true})
+			workloads := cli.Names(preview.Workloads, func(w api.QuarantinedWorkload) string { return w.Name })
+			switch {
+			case api.HasCode(err, api.NotFound): // an unknown alert, or an earlier daemon, which does not wait for the rules
+				outcome = "quarantine requested"
+				workloads, err = a.scanners(cmd, id)
+			case err == nil && a.PrintsText():
+				a.printQuarantinePreview(preview)
+			}
+			if err != nil {
+				return err
+			}
+
+			effect := fmt.Sprintf("the connections from and to %s for %s", quote.Text(count.List(workloads, maxNames)), duration)
+			if dryRun {
+				return a.Print(workloads, func() { fmt.Fprintln(a.Out, "would cut", effect) })
+			}
+			if !yes {
 				if err := a.Confirm("this cuts " + effect); err != nil {
 					return err
 				}
@@ -46,7 +54,7 @@ Their nodes confirm the quarantine in the alert. It ends after --for, or when yo
 			if err != nil {
 				return err
 			}
-			text := fmt.Sprintf("quarantine requested\nto check it: %s\nto end it: %s", command.ShowAlert(id), command.AckAlert(id))
+			text := fmt.Sprintf("%s\nto check it: %s\nto end it: %s", outcome, command.ShowAlert(id), command.AckAlert(id))
 			return a.Print(r, func() { fmt.Fprintln(a.Out, a.Suggest(text)) })
 		},
 	}
@@ -56,7 +64,7 @@ Their nodes confirm the quarantine in the alert. It ends after --for, or when yo
 	return cmd
 }
 
-// scanners returns the workloads of a port-scan alert.
+// scanners returns the workloads of a port-scan alert, the only kind that an earlier daemon quarantines.
 func (a *app) scanners(cmd *cobra.Command, id string) ([]string, error) {
 	list, err := a.alertsWith(cmd, id)
 	if err != nil {

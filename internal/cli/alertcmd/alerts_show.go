@@ -68,7 +68,9 @@ func (a *app) printIncident(cmd *cobra.Command, list []alert.Alert) {
 	}
 	a.printTimeline(list)
 	a.printCaptures(cmd.Context(), list)
-	a.printRules(cmd, list[0].ID, subjectsOf(list))
+	if slices.ContainsFunc(list, func(al alert.Alert) bool { return !al.OnlyQuarantined() }) {
+		a.printRules(cmd, list[0].ID, subjectsOf(list))
+	}
 	a.printOtherBreaks(cmd.Context(), list)
 }
 

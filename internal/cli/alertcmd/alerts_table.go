@@ -27,7 +27,7 @@ func (a *app) printAlerts(all []alert.Alert) {
 	}
 	var rows [][]string
 	for _, list := range incidents(all) {
-		shown := representatives(list)
+		shown := withCallsThatPassed(representatives(list), list)
 		hidden := len(list) - len(shown)
 		for i, al := range shown {
 			more := ""
@@ -88,6 +88,24 @@ func representatives(list []alert.Alert) []alert.Alert {
 		return []alert.Alert{worst, latest}
 	}
 	return []alert.Alert{worst}
+}
+
+// withCallsThatPassed returns the rows of an incident. If they only have blocked calls although others of the incident got
+// in, it marks them as partly blocked.
+func withCallsThatPassed(shown, list []alert.Alert) []alert.Alert {
+	gotIn := func(al alert.Alert) bool {
+		return al.Verdict != policy.Deny && al.Details != nil && len(al.Details.Edges) > 0
+	}
+	i := slices.IndexFunc(list, gotIn)
+	if i < 0 || slices.ContainsFunc(shown, gotIn) {
+		return shown
+	}
+	for k := range shown {
+		details := *cmp.Or(shown[k].Details, &alert.Details{})
+		details.FirstLetThrough, details.LastLetThrough = list[i].First, list[i].Last
+		shown[k].Verdict, shown[k].Details = list[i].Verdict, &details
+	}
+	return shown
 }
 
 // printChanges prints a line for each policy change that caused alerts, with the number of clients that it affected.

@@ -53,3 +53,16 @@ func TestAlertsOfOneClient(t *testing.T) {
 		}
 	}
 }
+
+func TestClientThatAlsoGotInIsPartlyBlocked(t *testing.T) {
+	call := func(severity alert.Severity, verdict policy.Verdict) alert.Alert {
+		return alert.Alert{ID: "abc", Kind: alert.DeniedBy, Severity: severity, Verdict: verdict, Last: time.Now(), Details: &alert.Details{Edges: []alert.Edge{{}}}}
+	}
+	passed, blocked := call(alert.Low, policy.Alert), call(alert.Medium, policy.Deny)
+	for want, list := range map[string][]alert.Alert{": partly blocked": {passed, blocked}, ": blocked": {blocked, blocked}} {
+		rows := withCallsThatPassed(representatives(list), list)
+		if len(rows) != 1 || !strings.HasSuffix(alert.TitleOf(&rows[0]), want) {
+			t.Errorf("got %+v, want one row that ends with %q", rows, want)
+		}
+	}
+}

@@ -1,4 +1,4 @@
-// Package alertcmd implements "bulkhead alerts" and its subcommands.
+// Package alertcmd implements "bulkhead alerts" with its subcommands, and "bulkhead quarantine".
 package alertcmd
 
 import (
@@ -12,3 +12,6 @@ type app struct{ *cli.Env }
 
 // Alerts returns the command "alerts".
 func Alerts(env *cli.Env) *cobra.Command { return (&app{env}).alerts() }
+
+// Quarantine returns the command "quarantine".
+func Quarantine(env *cli.Env) *cobra.Command { return (&app{env}).quarantine() }

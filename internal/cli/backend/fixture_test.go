@@ -101,6 +101,8 @@ func (c *cluster) RoundTrip(r *http.Request) (*http.Response, error) {
 		return serve(r, q.Apply)
 	case "POST " + api.PathReview:
 		return serve(r, c.node.Observer.Decide)
+	case "POST " + api.PathQuarantines:
+		return serve(r, q.Quarantine)
 	case "PUT " + api.PathModes:
 		return serve(r, q.SetMode)
 	case "GET " + api.PathPolicies:

@@ -37,6 +37,10 @@ func (b *Cluster) RoundTrip(r *http.Request) (*http.Response, error) {
 		return respond(b.apply(r.Context(), api.ApplyRequest{Do: api.DoDelete, Names: []api.PolicyName{name}}))
 	case "PUT " + api.PathModes:
 		return serve(r, b.setMode)
+	case "POST " + api.PathQuarantines:
+		return serve(r, b.quarantine)
+	case "GET " + api.PathQuarantines:
+		return respond(b.quarantines(r.Context()))
 	case "POST " + api.PathConfirm:
 		return serve(r, b.confirm)
 	case "POST " + api.PathAlertChange:

@@ -15,6 +15,9 @@ import (
 // otherChangesWait limits the wait for the nodes, because the list of generations is needed in an emergency.
 const otherChangesWait = 3 * time.Second
 
+// sameChangeWithin is the time within which the equal rows of several nodes count as one change.
+const sameChangeWithin = 5 * time.Second
+
 // listOtherChanges prints the recorded changes that are no generations: quarantines, expired rules and restored backups.
 func (a *app) listOtherChanges(ctx context.Context, limit int) {
 	ctx, cancel := context.WithTimeout(ctx, otherChangesWait)
@@ -49,7 +52,8 @@ func (a *app) listOtherChanges(ctx context.Context, limit int) {
 	}
 }
 
-// otherChangeRows returns the changes without a number, newest first. The nodes share the row of an expiry.
+// otherChangeRows returns the changes without a number, newest first. The nodes share the row of an expiry, and that of
+// a quarantine, which each of them records at its own time.
 func (a *app) otherChangeRows(changes []api.RecordedChange, namespace string, limit int) (rows [][]string) {
 	type event struct {
 		time        int64
@@ -63,6 +67,11 @@ func (a *app) otherChangeRows(changes []api.RecordedChange, namespace string, li
 			continue
 		}
 		e := event{c.Time.UnixMilli(), c.Cause, history.DescribeChange(a.ShowChange(c))}
+		if i := slices.IndexFunc(events, func(later event) bool {
+			return later.text == e.text && later.time-e.time < sameChangeWithin.Milliseconds() && !slices.Contains(nodes[later], c.Node)
+		}); i >= 0 {
+			e = events[i]
+		}
 		if nodes[e] == nil && (limit <= 0 || len(events) < limit) {
 			events = append(events, e)
 		}

@@ -154,6 +154,9 @@ func (a *app) printDeadlines(s api.Status) {
 	for _, t := range s.Trials {
 		a.Stdout().Item("trial      ", "%s may make new calls until %s (%s)", t.Service, cli.Date(t.Until), cli.Until(&t.Until))
 	}
+	for _, line := range s.Quarantines {
+		fmt.Fprintf(a.Out, "quarantine %s\n", line)
+	}
 	for _, e := range s.Expiring {
 		fmt.Fprintf(a.Out, "expires    %s\n", e)
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/policytools/folder"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 	"github.com/bulkhead-firewall/bulkhead/policy/sign"
@@ -68,6 +69,7 @@ func writeNew(name string, text []byte, mode fs.FileMode) error {
 func (a *app) policySign() *cobra.Command {
 	var keyFile string
 	var paths, removals, modes []string
+	var quarantine string
 	var renew bool
 	cmd := &cobra.Command{
 		Use:   "sign --key FILE -f FILE",
@@ -81,7 +83,7 @@ a valid signature from this key are unchanged.
 
 A signature includes a timestamp, and the newest version of a policy wins, so an old version cannot be
 replayed. Deletions and modes are signed too: --removal and --mode print a signed document that you pass to
-"bulkhead policy apply -f".
+"bulkhead policy apply -f", and --quarantine prints one for "bulkhead quarantine -f".
 
 The annotation ` + sign.ClusterAnnotation + `: NAME restricts a document to the named cluster.`,
 		Example: `  bulkhead policy sign --key team.key -f policies/
@@ -94,7 +96,10 @@ The annotation ` + sign.ClusterAnnotation + `: NAME restricts a document to the 
 			args = append(paths, args...) // files can be given with or without -f
 			hasFiles := len(args) > 0
 			hasOrders := len(removals)+len(modes) > 0
-			if hasFiles == hasOrders { // exactly one is required
+			if quarantine != "" && (hasFiles || hasOrders) {
+				return cli.Usage(cmd, "--quarantine cannot be combined with files, --removal or --mode")
+			}
+			if hasFiles == hasOrders && quarantine == "" { // exactly one is required
 				return cli.Usage(cmd, "%s: want -f FILE to sign, or --removal and --mode", cmd.CommandPath())
 			}
 			key, err := a.readKey(keyFile)
@@ -104,7 +109,7 @@ The annotation ` + sign.ClusterAnnotation + `: NAME restricts a document to the 
 			if hasFiles {
 				return a.signFiles(key, args, renew)
 			}
-			return a.signOrders(cmd, key, removals, modes)
+			return a.signOrders(cmd, key, removals, modes, quarantine)
 		},
 	}
 	a.FilesFlag(cmd, &paths)
@@ -112,6 +117,7 @@ The annotation ` + sign.ClusterAnnotation + `: NAME restricts a document to the 
 	f.StringVar(&keyFile, "key", "", "private key file, from \"bulkhead policy keygen\"")
 	f.StringSliceVar(&removals, "removal", nil, "print a signed removal of KIND/[NAMESPACE/]NAME; append /shadow to remove its shadow")
 	f.StringSliceVar(&modes, "mode", nil, "print a signed mode change, SERVICE=learn|alert|enforce|default; use * for all services")
+	f.StringVar(&quarantine, "quarantine", "", "print a signed quarantine, service|workload/NAMESPACE/NAME=on|DURATION|lift")
 	f.BoolVar(&renew, "renew", false, "re-sign signed documents so that they supersede earlier versions")
 	return cmd
 }
@@ -158,8 +164,15 @@ func (a *app) signFiles(key ed25519.PrivateKey, paths []string, renew bool) erro
 	return nil
 }
 
-func (a *app) signOrders(cmd *cobra.Command, key ed25519.PrivateKey, removals, modes []string) error {
+func (a *app) signOrders(cmd *cobra.Command, key ed25519.PrivateKey, removals, modes []string, quarantine string) error {
 	var orders []sign.Order
+	if quarantine != "" {
+		o, err := quarantineOrder(quarantine)
+		if err != nil {
+			return cli.Usage(cmd, "--quarantine %v", err)
+		}
+		orders = append(orders, o)
+	}
 	for _, text := range removals {
 		o, err := removalOf(text)
 		if err != nil {
@@ -226,4 +239,21 @@ func modeOrder(text string) (sign.Order, error) {
 		return o, fmt.Errorf("%q: want SERVICE=learn, alert, enforce or %s", text, sign.DefaultMode)
 	}
 	return o, nil
+}
+
+// quarantineOrder parses a value of --quarantine.
+func quarantineOrder(text string) (sign.Order, error) {
+	subject, value, _ := strings.Cut(text, "=")
+	kind, name, _ := strings.Cut(subject, "/")
+	target, err := state.ParseQuarantineTarget(kind, name)
+	o := state.QuarantineOrder{QuarantineTarget: target, Lift: value == "lift"}
+
+	d, _ := time.ParseDuration(value)
+	if d > 0 {
+		o.Until = time.Now().Add(d)
+	}
+	if err != nil || d <= 0 && !o.Lift && value != "on" {
+		return sign.Order{}, fmt.Errorf("%q: want service/NAMESPACE/NAME or workload/NAMESPACE/NAME, then =on, =lift or a duration such as =2h", text)
+	}
+	return o.Document(), nil
 }

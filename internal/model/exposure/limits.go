@@ -25,10 +25,23 @@ func (s *survey) limits() (out []string) {
 	if open := s.withOpenLookups(); len(open) > 0 {
 		out = append(out, "data can leave in DNS lookups, which are not restricted for "+count.List(open, 5))
 	}
-	if len(s.State.Quarantines) > 0 {
-		out = append(out, "quarantined workloads are shown with the permissions that they have when they are released; until then, only their node can call them")
+	if names := s.inQuarantine(); len(names) > 0 {
+		out = append(out, "in quarantine, and shown with the permissions that return with the release: "+count.List(names, 5))
 	}
 	return out
+}
+
+// inQuarantine returns the quarantined services and workloads. Those that were not selected count too, because they may be peers.
+func (s *survey) inQuarantine() (names []string) {
+	for _, o := range s.State.Ordered.List() {
+		names = append(names, o.Shown(s.State.View))
+	}
+	for id := range s.State.Quarantines {
+		if w := s.State.View.Workload(id); w != nil && !s.State.Ordered.Covers(w) {
+			names = append(names, directory.WorkloadName(w))
+		}
+	}
+	return ordered.Union(names)
 }
 
 // withOpenLookups returns the selected services that may look up any name.

@@ -79,7 +79,7 @@ func WithReport(p *change.Plan, ev *Evidence, namespace string) (api.Preview, si
 	if ev.Quarantines != nil {
 		actual.Quarantines = ev.Quarantines
 	}
-	if len(actual.Quarantines)+len(actual.Unidentified) > 0 {
+	if actual.HasQuarantines() || len(actual.Unidentified) > 0 {
 		out, frames = c.compare(&actual)
 	}
 	out.Token = token

@@ -252,7 +252,7 @@ func (b *Builder) Decided() []permit.Call { return b.decided }
 
 // checkQuarantine reports an end whose policies are suspended, so that an allowed call stays denied.
 func (b *Builder) checkQuarantine(c permit.Call, s identity.Service) {
-	if b.request.Deny || len(b.source.State.Quarantines) == 0 {
+	if b.request.Deny || !b.source.State.HasQuarantines() {
 		return
 	}
 	for _, w := range b.source.State.View.In(s.Namespace) {

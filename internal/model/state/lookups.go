@@ -19,6 +19,8 @@ type Lookups struct {
 	Mode   policy.Mode
 	Active policy.LookupRules
 	Tried  policy.LookupRules // with all shadows promoted
+
+	Quarantined bool // the rules are those of a quarantine
 }
 
 // LookupsOf returns the rules for the lookups of a workload.
@@ -38,12 +40,12 @@ func (s *State) LookupsOf(w *identity.Workload) Lookups {
 // ConfinedLookups is like LookupsOf, but a quarantine leaves only the internal names. It is for a resolver on the
 // workload's loopback interface, as Docker has one: no egress rule stops the queries that it forwards from the host.
 func (s *State) ConfinedLookups(w *identity.Workload) Lookups {
-	set := s.Quarantines[w.ID]
+	set := s.QuarantineOf(w)
 	if set == nil {
 		return s.LookupsOf(w)
 	}
 	rules := set.LookupsIn(s.View, w)
-	return Lookups{Mode: policy.Enforce, Active: rules, Tried: rules}
+	return Lookups{Mode: policy.Enforce, Active: rules, Tried: rules, Quarantined: true}
 }
 
 // Enforced reports whether some lookups are stopped.
@@ -90,7 +92,7 @@ func (s *State) ExplainLookup(words directory.Words, clients []identity.Peer, r 
 		return api.Explanation{}, nil, api.Errorf(api.BadRequest, "%s is not a workload, so no policy restricts its lookups", r.Client)
 	}
 	verdict := func(p identity.Peer) policy.Verdict {
-		if s.Quarantines[p.Workload.ID] != nil { // it reaches no resolver
+		if s.QuarantineOf(p.Workload) != nil { // it reaches no resolver
 			return policy.Deny
 		}
 		return s.LookupsOf(p.Workload).Verdict(r.Server)
@@ -101,7 +103,7 @@ func (s *State) ExplainLookup(words directory.Words, clients []identity.Peer, r 
 	x := apirow.ExplainLookup(client.String(), r.Server, rules.Active)
 	x.Verdict = verdict(client).String()
 	x.Egress.Mode = rules.Mode.String()
-	if set := s.Quarantines[client.Workload.ID]; set != nil {
+	if set := s.QuarantineOf(client.Workload); set != nil {
 		x.Policy = x.Verdict
 		x.Egress = api.ExplainSide{Isolated: true, Mode: x.Egress.Mode, Verdict: x.Verdict, Reason: set.Policies()[0].Spec.Reason}
 	} else if x.Policy == policy.Deny.String() {

@@ -8,7 +8,7 @@ import (
 // MayEnforce reports whether a workload, running or not, is quarantined or could be restricted by a policy in mode
 // enforce, now or after the emergency switch. It compares namespaces and not selectors, so it errs towards true.
 func (s *State) MayEnforce() bool {
-	if len(s.Quarantines) > 0 || len(s.Unreadable) > 0 {
+	if s.HasQuarantines() || len(s.Unreadable) > 0 {
 		return true
 	}
 	namespaces := map[string]bool{}

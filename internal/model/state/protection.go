@@ -18,12 +18,18 @@ type Rules struct {
 	Quarantine string `json:",omitempty"` // the reason
 	Problem    string `json:",omitempty"` // why they are not up to date
 	Superseded bool   `json:",omitempty"` // the node has received other policies, and is about to apply them
+
+	AwaitsLabels bool `json:",omitempty"` // it is isolated only because it is unidentified, and Quarantine says so
 }
+
+// Quarantined reports whether they are the rules of a quarantine that a user or a response has set.
+func (r Rules) Quarantined() bool { return r.Quarantine != "" && !r.AwaitsLabels }
 
 // Report has the rules that a node confirms for its workloads.
 type Report struct {
 	Workloads map[string]Rules // by namespace/name
 	Starting  bool             `json:",omitempty"` // the node is still starting, so Workloads may be incomplete
+	Orders    bool             `json:",omitempty"` // the node follows a [QuarantineOrder]; earlier releases do not
 	Missing   string           `json:"-"`          // why the node did not answer
 }
 
@@ -124,6 +130,12 @@ func NodeOf(view *identity.View, w *identity.Workload) string {
 	return w.Node
 }
 
+// ReportOf returns the report of a workload's node, and the rules that it has for the workload. Both may be zero.
+func (t *Table) ReportOf(w *identity.Workload) (Report, Rules) {
+	report := t.reports[NodeOf(t.State.View, w)]
+	return report, report.Workloads[RulesKey(w)]
+}
+
 // whyNoRules explains why a workload certainly has no rules, or returns "".
 func (t *Table) whyNoRules(w *identity.Workload) string {
 	node := NodeOf(t.State.View, w)
@@ -194,6 +206,7 @@ func (t *Table) whyUnconfirmed(w *identity.Workload, mode policy.Mode, digest ui
 	node := NodeOf(t.State.View, w)
 	report, queried := t.reports[node]
 	rules, reported := report.Workloads[RulesKey(w)]
+	lacksOrder := t.State.Ordered.Covers(w) && !rules.Quarantined()
 	switch {
 	case !reported && w.Source == identity.SourceInventory:
 		return "it is known only from inventoryDir"
@@ -205,6 +218,10 @@ func (t *Table) whyUnconfirmed(w *identity.Workload, mode policy.Mode, digest ui
 		return fmt.Sprintf("its node %s has not applied its rules yet", node)
 	case rules.Problem != "":
 		return fmt.Sprintf("on its node %s, %s", node, rules.Problem)
+	case lacksOrder && !report.Orders:
+		return fmt.Sprintf("its node %s runs an earlier release, which ignores its quarantine; upgrade it", node)
+	case lacksOrder:
+		return fmt.Sprintf("its node %s has not applied its quarantine yet", node)
 	case rules.Mode != mode:
 		return fmt.Sprintf("its node %s still applies mode %s", node, rules.Mode)
 	case rules.Policies != digest && mode != policy.Learn && rules.Quarantine == "":

@@ -79,16 +79,29 @@ func (s *State) confined(view *identity.View, c policy.Connection, dir policy.Di
 		return d
 	}
 	own := set.EvaluateSide(view, c, dir)
-	awaitsLabels := s.Quarantines[end.Workload.ID] == nil
+	awaitsLabels := s.QuarantineOf(end.Workload) == nil
 	if own.Verdict == policy.Deny || awaitsLabels && dir == policy.Egress {
 		return own
 	}
 	return d
 }
 
+// QuarantineOf returns the set of the quarantine that a user or a response has put a workload in, or nil.
+func (s *State) QuarantineOf(w *identity.Workload) *policy.Set {
+	return cmp.Or(s.Ordered.setOf(w), s.Quarantines[w.ID])
+}
+
+// HasQuarantines reports whether a user or a response has set any.
+func (s *State) HasQuarantines() bool { return s.Ordered != nil || len(s.Quarantines) > 0 }
+
 // isolation returns the set that confines a workload, or nil. An unidentified workload is isolated only
 // while its labels could put it under an enforced policy.
 func (s *State) isolation(id string) *policy.Set {
+	if s.Ordered != nil && s.View != nil { // a stored state may have no view
+		if set := s.Ordered.setOf(s.View.Workload(id)); set != nil {
+			return set
+		}
+	}
 	if set := s.Quarantines[id]; set != nil {
 		return set
 	}
@@ -110,7 +123,7 @@ func (s *State) SetOf(id string) *policy.Set {
 // QuarantinedPeer returns the set of a peer in quarantine, else nil.
 func (s *State) QuarantinedPeer(p identity.Peer) *policy.Set {
 	if p.Kind == identity.Pod && p.Workload != nil {
-		return s.isolation(p.Workload.ID)
+		return cmp.Or(s.Ordered.setOf(p.Workload), s.isolation(p.Workload.ID)) // a stand-in is not in the view
 	}
 	return nil
 }

@@ -12,7 +12,8 @@ const MaxReported = 100
 type State struct {
 	Policies     *Policies
 	Modes        *Modes
-	Quarantines  Quarantines
+	Quarantines  Quarantines // by responses
+	Ordered      *Ordered    // the quarantines that users have set; nil if there are none
 	Unidentified Quarantines // workloads whose labels are not known yet
 	Unreadable   []Unreadable
 	View         *identity.View
@@ -67,6 +68,7 @@ func (s *State) Lasting() *State {
 func (s *State) WithoutQuarantines() *State {
 	next := *s
 	next.Quarantines = nil
+	next.Ordered = nil
 	next.Unidentified = nil
 	return &next
 }

@@ -32,7 +32,7 @@ var (
 	kindReview      = kind("review")
 	kindShowAlert   = kind("alerts show")
 	kindAckAlert    = kind("alerts ack")
-	kindQuarantine  = kind("alerts quarantine")
+	kindQuarantine  = kind("quarantine")
 	kindFlows       = kind("flows")
 	kindForgetFlows = kind("flows forget")
 	kindApply       = kind("policy apply")
@@ -161,8 +161,14 @@ func Alerts() Command { return of(kindAlerts) }
 // AckAlert acknowledges an alert.
 func AckAlert(id string) Command { return of(kindAckAlert, id) }
 
-// Quarantine cuts off the workloads of a port-scan alert.
-func Quarantine(id string) Command { return of(kindQuarantine, id) }
+// Quarantine cuts off a workload, a service, or the workloads of an alert.
+func Quarantine(name string) Command { return of(kindQuarantine, name) }
+
+// Quarantines lists the quarantines.
+func Quarantines() Command { return of(kindQuarantine) }
+
+// Release lifts the quarantine of a workload, a service, or the workloads of an alert.
+func Release(name string) Command { return Quarantine(name).Flag("--lift") }
 
 // Flows lists the connections of a service.
 func Flows(service string) Command { return of(kindFlows).Option("--service", service) }

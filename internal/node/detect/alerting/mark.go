@@ -34,11 +34,6 @@ func (am *Manager) MarkAlert(ctx context.Context, m api.AlertMark) (api.AlertMar
 		return api.AlertMarked{}, api.Errorf(api.Conflict,
 			"alert %s stays open while the emergency switch is on; mute it for a while, or lift the switch: %s", m.ID, command.Lift())
 	}
-	if m.Quarantine != "" {
-		if err := am.requestQuarantine(m, list); err != nil {
-			return api.AlertMarked{}, err
-		}
-	}
 	if m.Learn {
 		am.learnAlerts(ctx, m.Change, list)
 	}
@@ -49,6 +44,7 @@ func (am *Manager) MarkAlert(ctx context.Context, m api.AlertMark) (api.AlertMar
 	m.Ack = m.Ack && !(m.Learn && am.stillDenied(list))
 	if m.Ack {
 		am.alerts.List.Ack(m.ID)
+		am.endQuarantinesOf(ctx, list)
 	}
 	am.delivery.Refresh()
 	am.audit.Record(ctx, "mark alert", api.AuditChange{Name: "alert " + m.ID, After: markText(m)})

@@ -37,6 +37,7 @@ func (am *Manager) routineAlerts(ctx context.Context) {
 	_ = routine.Every(ctx, alertsEvery, func() {
 		am.Reevaluate()
 		am.forgetChanges()
+		am.endAcknowledgedQuarantines(ctx)
 		am.StoreAlerts()
 	})
 }

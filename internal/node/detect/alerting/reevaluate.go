@@ -17,23 +17,24 @@ type evaluated struct {
 	policies    *state.Policies
 	modes       *state.Modes
 	quarantines state.Quarantines
+	ordered     *state.Ordered
 }
 
 func (e *evaluated) equal(o *evaluated) bool {
-	return e.policies == o.policies && e.modes == o.modes && maps.Equal(e.quarantines, o.quarantines)
+	return e.policies == o.policies && e.modes == o.modes && e.ordered == o.ordered && maps.Equal(e.quarantines, o.quarantines)
 }
 
 // restoredIn returns the current state with the earlier parts.
 func (e *evaluated) restoredIn(current *state.State) *state.State {
 	earlier := current.With(e.policies, e.modes)
-	earlier.Quarantines = e.quarantines
+	earlier.Quarantines, earlier.Ordered = e.quarantines, e.ordered
 	return earlier
 }
 
 // Reevaluate marks the connections in alerts that pass after a change of policies, modes or quarantines.
 func (am *Manager) Reevaluate() {
 	after := am.desired.Snapshot()
-	current := &evaluated{policies: after.Policies, modes: after.Modes, quarantines: after.Quarantines}
+	current := &evaluated{policies: after.Policies, modes: after.Modes, quarantines: after.Quarantines, ordered: after.Ordered}
 	previous := am.evaluatedWith.Swap(current)
 	if previous == nil || previous.equal(current) {
 		return

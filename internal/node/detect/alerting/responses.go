@@ -106,7 +106,7 @@ func (am *Manager) RunResponses(ctx context.Context) error {
 func (am *Manager) endResponses(ctx context.Context, list []alert.Alert) {
 	now := am.now()
 	for _, r := range slices.Clone(am.responses.active) {
-		if !r.expired(now) && !slices.ContainsFunc(list, r.acknowledgedIn) {
+		if !r.expired(now) && !slices.ContainsFunc(list, r.acknowledgedIn) && !am.isLifted(&r) {
 			continue
 		}
 		text, err := am.endResponse(ctx, &r)
@@ -146,7 +146,7 @@ func (am *Manager) respond(ctx context.Context, rule *config.Response, a *alert.
 // mayTrigger reports whether an alert is recent, open and trusted.
 func (am *Manager) mayTrigger(a *alert.Alert) bool {
 	now := am.now()
-	if now.Sub(a.Last) > respondWithin || !a.Details.Acked.IsZero() || a.Details.Muted.After(now) {
+	if now.Sub(a.Last) > respondWithin || !a.Details.Acked.IsZero() || a.Details.Muted.After(now) || a.OnlyQuarantined() {
 		return false
 	}
 	return a.Node == am.cfg.Node || !am.desired.Signing.Verifies() // another member could forge an alert
@@ -187,7 +187,7 @@ func (am *Manager) beginResponse(ctx context.Context, rule *config.Response, r a
 	var err error
 	switch r.Do {
 	case config.DoQuarantine:
-		text, started, err = am.quarantineWorkload(&r, w, rule.Preview)
+		text, started, err = am.quarantineWorkload(ctx, &r, w, rule.Preview)
 	case config.DoCapture:
 		text, started, err = am.capture(&r, w, rule.Preview)
 	}
@@ -223,7 +223,7 @@ func (am *Manager) recordResponse(id string, kind alert.Kind, text string) {
 }
 
 // quarantineWorkload puts a workload in quarantine.
-func (am *Manager) quarantineWorkload(r *activeResponse, w dataplane.Workload, preview bool) (text string, started bool, err error) {
+func (am *Manager) quarantineWorkload(ctx context.Context, r *activeResponse, w dataplane.Workload, preview bool) (text string, started bool, err error) {
 	if preview {
 		return fmt.Sprintf("%s would reach nothing, and lose all clients but its node", w), false, nil
 	}
@@ -232,13 +232,15 @@ func (am *Manager) quarantineWorkload(r *activeResponse, w dataplane.Workload, p
 		return "", false, err
 	}
 	am.setQuarantine(w.ID(), set)
+	if problem := am.awaitQuarantine(ctx, w); problem != "" {
+		return fmt.Sprintf("the quarantine of %s is incomplete (%s), and is set", w, problem), true, nil
+	}
 	return fmt.Sprintf("%s is in quarantine: it reaches nothing, and has lost all clients but its node", w), true, nil
 }
 
 // quarantineReason returns the text for alerts and explanations.
 func quarantineReason(alert string, until time.Time) string {
-	return fmt.Sprintf("it is in quarantine until %s for alert %s; %s ends that",
-		until.Local().Format("Jan _2 15:04 MST"), alert, command.AckAlert(alert))
+	return state.QuarantineOrder{Alert: alert, Until: until}.Reason()
 }
 
 // setQuarantine confines a workload to set, or releases it if set is nil.

@@ -87,7 +87,7 @@ func (w *workload) gatherFacts(g *nsHandle) (*facts, error) {
 		return nil, err
 	}
 	f.policies = f.state.SetOf(w.id)
-	f.quarantined = f.state.Quarantines[w.id] != nil
+	f.quarantined = f.state.QuarantineOf(f.me) != nil
 	f.mode = f.state.ModeOf(resolve.PodPeer(f.me))
 	f.groups = w.dp.placeGroups(f, f.me)
 	sides := w.sides(g, f.policies, f.groups.Set, f.view, f.me)

@@ -15,7 +15,7 @@ const maxLag = 5 * time.Second
 
 // ActiveRules describes the active rules of all workloads.
 func (dp *Manager) ActiveRules() state.Report {
-	out := state.Report{Workloads: map[string]state.Rules{}, Starting: dp.health.WhyUnready() != ""}
+	out := state.Report{Workloads: map[string]state.Rules{}, Starting: dp.health.WhyUnready() != "", Orders: true}
 	now := dp.desired.Snapshot()
 	digest := state.Digest{}
 	for _, w := range dp.all() {
@@ -31,7 +31,8 @@ func (dp *Manager) ActiveRules() state.Report {
 			rules.Superseded = wanted != active.policies && digest.Of(wanted, indexed) != rules.Policies
 		}
 		if active.isolated {
-			rules.Quarantine = active.policies.Policies()[0].Spec.Reason
+			rules.Quarantine = state.QuarantineReason(active.policies)
+			rules.AwaitsLabels = active.policies == now.Unidentified[w.id]
 		}
 		out.Workloads[state.RulesKey(indexed)] = rules
 	}
@@ -44,7 +45,7 @@ func (w *workload) problem(active activeRules, now *state.State) string {
 	switch why, lag := w.fault(active, now), w.lag(); {
 	case why != "":
 		return why
-	case active.isolated != shouldBeIsolated: // only this node knows which of its workloads should be quarantined
+	case active.isolated != shouldBeIsolated: // only this node knows the quarantines of its responses
 		return "a change of its quarantine is not active yet"
 	case lag > maxLag:
 		return fmt.Sprintf("its rules are %s behind", lag.Round(time.Second))

@@ -17,10 +17,11 @@ const (
 	expiresSoon = 7 * 24 * time.Hour
 )
 
-// routineExpiry removes expired rules and retries storing the emergency switch until ctx ends.
+// routineExpiry removes expired rules and quarantines, and retries storing the emergency switch until ctx ends.
 func (st *State) routineExpiry(ctx context.Context) error {
 	return routine.Every(ctx, expiryEvery, func() {
 		_ = st.storeSwitch(0) // the status reports a failure
+		st.expireQuarantines()
 		st.expireRules(ctx)
 	})
 }

@@ -2,7 +2,7 @@ package desired
 
 import "github.com/bulkhead-firewall/bulkhead/policy"
 
-// Quarantine sets the quarantine of a workload, or ends it if set is nil. The caller reconciles the workload.
+// Quarantine sets the quarantine of a response, or ends it if set is nil. The caller reconciles the workload.
 func (st *State) Quarantine(id string, set *policy.Set) {
 	st.swapSnapshot(func(s *Snapshot) { s.Quarantines = s.Quarantines.With(id, set) })
 }

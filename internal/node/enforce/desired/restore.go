@@ -19,6 +19,7 @@ import (
 func (st *State) Restore(addExternal func(map[store.PolicyRef]Policy) error) error {
 	st.noteAlone()
 	st.reportModes(st.restoreModes())
+	st.restoreQuarantines()
 	byRef := st.storedPolicies()
 	if err := addExternal(byRef); err != nil {
 		return fmt.Errorf("restore cached Kubernetes objects: %w", err)

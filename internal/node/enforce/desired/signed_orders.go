@@ -43,9 +43,12 @@ func extractOrders(files []api.File) (out []api.File, orders []order, err error)
 func (p *Plan) applyOrders(orders []order, given map[store.PolicyRef]bool) error {
 	for _, o := range orders {
 		var err error
-		if o.Kind == sign.KindMode {
+		switch o.Kind {
+		case sign.KindMode:
 			err = p.applyMode(o)
-		} else {
+		case sign.KindQuarantine:
+			err = api.Errorf(api.BadRequest, "%s: a quarantine is no change of policies; pass it to: bulkhead quarantine -f", o.at)
+		default:
 			err = p.applyRemoval(o, given)
 		}
 		if err != nil {

@@ -90,7 +90,7 @@ func (s signing) checkUnsigned(change string) error {
 	return nil
 }
 
-// CheckRecord is [gossip.Config.Check]. It accepts only the policies and modes that the local API would accept.
+// CheckRecord is [gossip.Config.Check]. It accepts only the policies, modes and quarantines that the local API would accept.
 func (s signing) CheckRecord(rec gossip.Record) (rank uint64, err error) {
 	switch rec.Class {
 	case ClassPolicy:
@@ -101,6 +101,8 @@ func (s signing) CheckRecord(rec gossip.Record) (rank uint64, err error) {
 		return s.CheckPolicy(ref, rec.Value)
 	case ClassMode:
 		return s.checkMode(rec.Key, rec.Value)
+	case ClassQuarantine:
+		return s.checkQuarantine(rec)
 	case ClassSwitch:
 		if _, on := decodeSwitch(rec); on {
 			return 0, s.checkUnsigned("mode learn of *: not signed")

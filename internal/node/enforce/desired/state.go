@@ -65,6 +65,8 @@ type State struct {
 	publishing sync.Mutex
 	current    atomic.Pointer[Snapshot]
 
+	quarantines quarantines
+
 	joining     atomic.Pointer[joining]
 	storedModes atomic.Pointer[Modes] // as the store has them
 	lifted      atomic.Pointer[liftedModes]
@@ -135,6 +137,7 @@ func New(e env.Env) *State {
 		changes: telemetry.Duration("bulkhead_policy_change_duration_seconds",
 			"Time from a change of policies or modes until it is in the kernel for all workloads of this node."),
 	}
+	st.quarantines.init()
 	st.pending = history.NewConfirmation(st.moment)
 	st.Signing = newSigning(st.cfg.Cluster, st.alertUnsigned)
 	none, _ := state.NewPolicies(map[store.PolicyRef]Policy{}, st.now()) // an empty set is always valid
@@ -151,9 +154,9 @@ func (st *State) Connect(hooks Hooks) { st.hooks = hooks }
 // workloads are synchronized. Call it before Run.
 func (st *State) Subscribe(f func(*Plan)) { st.subscribers = append(st.subscribers, f) }
 
-// Run watches policyDir, expires rules and reverts unconfirmed changes until ctx ends.
+// Run watches policyDir, expires rules, applies quarantines and reverts unconfirmed changes until ctx ends.
 func (st *State) Run(ctx context.Context) error {
 	watch := func(ctx context.Context) error { return st.policyFolder.Watch(ctx, st.reloadPolicies) }
 	confirm := func(ctx context.Context) error { st.pending.Run(ctx, st.undo); return nil }
-	return routine.Group(ctx, watch, st.routineExpiry, confirm)
+	return routine.Group(ctx, watch, st.routineExpiry, st.routineQuarantines, confirm)
 }

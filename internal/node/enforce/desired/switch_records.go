@@ -47,7 +47,7 @@ func decodeSwitch(rec gossip.Record) (v switchValue, on bool) {
 	return v, err == nil && !v.Since.IsZero()
 }
 
-// TurnsSwitchOn reports whether a record turns the emergency switch on. It is [gossip.Config.Urgent].
+// TurnsSwitchOn reports whether a record turns the emergency switch on.
 func TurnsSwitchOn(rec gossip.Record) bool {
 	if rec.ID() != SwitchID {
 		return false

@@ -73,11 +73,17 @@ func (e *Event) Case() alert.Case {
 	c.Record.Event = e.Kind
 	if opens(e.Kind) {
 		c.Decision = e.Decision
+		c.ClientQuarantined = e.isQuarantined(e.Client)
+		c.ServerQuarantined = e.isQuarantined(e.Server) && e.Client.Kind != identity.Node // policy decides about the node
 	}
 	if i := slices.Index(e.names, e.Sighting.Key.Server.Name); i > 0 { // an alert shows the first name
 		c.Names = slices.Concat(e.names[i:i+1], e.names[:i], e.names[i+1:])
 	}
 	return c
+}
+
+func (e *Event) isQuarantined(p identity.Peer) bool {
+	return p.Kind == identity.Pod && p.Workload != nil && e.State.QuarantineOf(p.Workload) != nil
 }
 
 // caseOf returns the case of an event with the context that is needed to classify it.

@@ -110,7 +110,8 @@ func (s *search) revert(c api.RecordedChange) {
 		switch {
 		case q.quarantined:
 			caused = slices.ContainsFunc(c.Edits, func(e api.RecordedEdit) bool {
-				return e.Kind == api.EditQuarantine && e.Namespace == q.workload.Namespace && e.Name == q.workload.Name
+				named := e.Name == q.workload.Name || e.Name == q.workload.Service.Name
+				return e.Kind == api.EditQuarantine && e.Namespace == q.workload.Namespace && named
 			})
 		case modeChanged:
 			caused = s.explains(q, after, q.mode) && !s.explains(q, before, modeBefore)

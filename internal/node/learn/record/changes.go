@@ -58,20 +58,21 @@ func (r *Recorder) AddChange(row api.RecordedChange, before, after *desired.Snap
 type overrides struct {
 	known       bool
 	quarantines state.Quarantines
+	ordered     *state.Ordered
 	expired     time.Time // rules were expired up to this time
 }
 
 // followOverridesLocked records quarantines and the expiry of rules.
 func (r *Recorder) followOverridesLocked(now time.Time) {
 	s, last := r.desired.Snapshot(), r.overrides
-	r.overrides = overrides{true, s.Quarantines, s.Policies.Time}
+	r.overrides = overrides{true, s.Quarantines, s.Ordered, s.Policies.Time}
 	if !last.known {
 		return
 	}
 
-	if !maps.Equal(last.quarantines, s.Quarantines) {
+	if !maps.Equal(last.quarantines, s.Quarantines) || !maps.Equal(last.ordered.Sets(), s.Ordered.Sets()) {
 		before := *s
-		before.Quarantines = last.quarantines
+		before.Quarantines, before.Ordered = last.quarantines, last.ordered
 		r.addChangeLocked(api.RecordedChange{Time: now, Cause: "quarantine"}, &before, s)
 	}
 	if ended := s.Policies.Ended(s.Policies.Time); ended > s.Policies.Ended(last.expired) {
@@ -198,11 +199,14 @@ func (c transition) overrideEdits() []api.RecordedEdit {
 	position := map[bool]string{true: "on", false: "off"}
 	out := appendEdit(nil, api.EditSwitch, state.All, position[c.Before.Emergency()], position[c.After.Emergency()])
 
-	reason := func(set *policy.Set) string {
-		if set == nil {
-			return ""
+	reason := state.QuarantineReason
+	seen := map[state.QuarantineTarget]bool{}
+	for _, o := range slices.Concat(c.Before.Ordered.List(), c.After.Ordered.List()) {
+		if t := o.QuarantineTarget; !seen[t] {
+			seen[t] = true
+			name := identity.Service{Namespace: t.Namespace, Name: t.Name}
+			out = appendEdit(out, api.EditQuarantine, name, reason(c.Before.Ordered.Sets()[t]), reason(c.After.Ordered.Sets()[t]))
 		}
-		return set.Policies()[0].Spec.Reason
 	}
 	for _, id := range keysOf(c.Before.Quarantines, c.After.Quarantines) {
 		if w := c.After.View.Workload(id); w != nil {

@@ -42,7 +42,7 @@ func (c transition) widened() (out []api.Widening) {
 		if !view.IsHere(w) || w.HostNetwork {
 			continue
 		}
-		released := c.Before.Quarantines[w.ID] != nil && c.After.Quarantines[w.ID] == nil
+		released := c.Before.QuarantineOf(w) != nil && c.After.QuarantineOf(w) == nil
 		opened := api.Widening{Service: w.Service.String()}
 		if (released || (c.Before.Enforces(w) && !c.After.Enforces(w))) && !slices.Contains(out, opened) {
 			out = append(out, opened)

@@ -16,6 +16,8 @@ const (
 	Responses Value = "responses" // active automatic responses
 	Volumes   Value = "volumes"   // bytes sent, by service
 
+	Quarantines Value = "quarantines" // the records of those that commands have set or lifted
+
 	PostedEvents    Value = "postedEvents"    // hashes of the Kubernetes Events about policies
 	MembersRecorded Value = "membersRecorded" // true once the modes of applications list their members
 	ModeLabels      Value = "modeLabels"      // the last valid modes that Namespaces declare

@@ -118,6 +118,7 @@ func mergeStatus(self string, nodes []api.Status) api.Status {
 	}
 	out.SetWarnings(mergeWarnings(nodes))
 	out.PolicyErrors = mergeLines(nodes, func(s api.Status) []string { return s.PolicyErrors })
+	out.Quarantines = mergeLines(nodes, func(s api.Status) []string { return s.Quarantines })
 	out.Expiring = mergeLines(nodes, func(s api.Status) []string { return s.Expiring })
 	if out.Kubernetes != nil {
 		k := *out.Kubernetes

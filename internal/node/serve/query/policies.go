@@ -86,7 +86,7 @@ func (q *Service) Modes(ctx context.Context) ([]api.ServiceMode, error) {
 			Protection:  active[s].Protection,
 			Unconfirmed: active[s].Unconfirmed,
 		}
-		if quarantines := q.quarantineRows(s); len(quarantines) > 0 {
+		if quarantines := slices.Concat(q.responseLines(s), q.orderLines(s)); len(quarantines) > 0 {
 			row.Warnings = quarantines
 		} else if e.OnlyNamed && e.Life == directory.Gone {
 			row.Warnings = append(row.Warnings, misplacedMode(m, services, s))
@@ -186,20 +186,4 @@ func workloadCounts(s *state.State, services *directory.Directory, now time.Time
 		}
 	}
 	return counts
-}
-
-// quarantineRows describes the local quarantines of one service, or of all for the zero value.
-func (q *Service) quarantineRows(service identity.Service) (out []string) {
-	all := service == identity.Service{}
-	for id, set := range q.Desired.Snapshot().Quarantines {
-		w := q.Dataplane.Find(id)
-		if w == nil {
-			continue
-		}
-		if all || q.Dataplane.ServiceOf(w) == service {
-			out = append(out, w.String()+" "+strings.TrimPrefix(set.Policies()[0].Spec.Reason, "it "))
-		}
-	}
-	slices.Sort(out)
-	return out
 }

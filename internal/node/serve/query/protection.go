@@ -78,9 +78,16 @@ const maxNotes = 10
 // markProtection adds the protection of each service to the graph.
 func markProtection(g *api.Graph, table *state.Table, missing []api.MissingNode) {
 	services := table.Services()
+	quarantined := map[identity.Service]int{}
+	for _, w := range table.State.View.Workloads {
+		if _, rules := table.ReportOf(w); rules.Quarantined() {
+			quarantined[w.Service]++
+		}
+	}
 	for i, n := range g.Nodes {
 		if s, err := identity.ParseService(n.Name); err == nil {
 			g.Nodes[i].Protection = services[s].Protection
+			g.Nodes[i].Quarantined = quarantined[s]
 		}
 	}
 	g.Missing = missing

@@ -50,10 +50,11 @@ func (q *Service) localStatus(ctx context.Context, _ struct{}) (api.Status, erro
 		Generation: state.Generation,
 		Pending:    q.Desired.PendingRow(),
 		Shadows:    len(snap.Full.Shadows()),
-		Expiring:   append(q.Desired.Expiring(snap), q.quarantineRows(identity.Service{})...),
+		Expiring:   append(q.Desired.Expiring(snap), q.responseLines(identity.Service{})...),
 		Cluster:    q.Cluster.Summary(),
 		Kubernetes: q.Kubernetes.Status(),
 	}
+	s.Quarantines = q.orderLines(identity.Service{})
 	s.Emergency = q.Desired.EmergencyRow()
 	s.KernelNotes = q.Dataplane.KernelNotes()
 	s.Degraded = q.degraded(view)

@@ -97,7 +97,7 @@ func (c *Member) gossipConfig() (gossip.Config, error) {
 		Now:       c.now,
 		Handlers:  map[string]gossip.Handler{},
 		Check:     c.desired.Signing.CheckRecord,
-		Urgent:    desired.TurnsSwitchOn,
+		Urgent:    desired.IsUrgent,
 		Trust:     c.desired.Signing.Hash(),
 		Alarm:     c.onAlarm,
 		Orphaned:  c.departures.add,

@@ -5,6 +5,7 @@ package cluster
 import (
 	"context"
 	"net/netip"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -179,6 +180,9 @@ func (c *Member) applyChanges() {
 		}
 	}
 	c.noteModes(keys)
+	if slices.ContainsFunc(keys, func(id gossip.ID) bool { return id.Class == desired.ClassQuarantine }) {
+		c.desired.FollowQuarantines()
+	}
 	c.receiveEndpoints(endpoints)
 	if len(keys) > 0 {
 		routine.Wake(c.queue.filled)

@@ -18,9 +18,10 @@ const maskDelay = time.Second
 
 func isSwitch(rec gossip.Record) bool { return rec.ID() == desired.SwitchID }
 
-// push sends records to all members over TCP if they change the emergency switch, or if a broadcast would not arrive.
+// push sends records to all members over TCP if they change the emergency switch or a quarantine, or if a broadcast would not arrive.
 func (c *Member) push(list []gossip.Record) {
-	if !slices.ContainsFunc(list, isSwitch) && !c.UDPBlocked() && !c.hasLegacyMember() {
+	urgent := slices.ContainsFunc(list, isSwitch) || slices.ContainsFunc(list, desired.IsUrgent)
+	if !urgent && !c.UDPBlocked() && !c.hasLegacyMember() {
 		return
 	}
 	nodes := c.others(gossip.Alive)

@@ -1,8 +1,10 @@
 package kubesync
 
 import (
+	"cmp"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/desired"
 	"github.com/bulkhead-firewall/bulkhead/kube/live"
@@ -21,6 +23,15 @@ func (k *API) queueNamespaces(all []*live.Object) {
 		changed[objectKey(live.Namespaces, "", o.Name)] = o
 	}
 	k.enqueue(changed)
+}
+
+// followQuarantines applies the quarantines of the Namespaces among some objects. They do not wait in the queue.
+func (k *API) followQuarantines(changed map[string]*live.Object) {
+	for key, o := range changed {
+		if name, isNamespace := strings.CutPrefix(key, string(live.Namespaces)+"/"); isNamespace {
+			k.desired.SetNamespaceQuarantines(name, cmp.Or(o, &live.Object{}).Quarantines)
+		}
+	}
 }
 
 // planNamespace writes the modes of a Namespace into a plan. o is nil if it was deleted.

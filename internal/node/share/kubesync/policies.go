@@ -37,6 +37,7 @@ func (k *API) queue(changed map[string]*live.Object) {
 
 // enqueue passes policies and Namespaces to routinePolicies.
 func (k *API) enqueue(changed map[string]*live.Object) {
+	k.followQuarantines(changed)
 	k.mu.Lock()
 	maps.Copy(k.policies, changed)
 	if k.cancelSettle != nil {

@@ -85,6 +85,9 @@ func (k *API) Restore(byRef map[store.PolicyRef]desired.Policy) error {
 					k.restoredPods[o.Digest] = o.Pod.ID
 				}
 			}
+			if o.Kind == live.Namespaces {
+				k.desired.SetNamespaceQuarantines(o.Name, o.Quarantines)
+			}
 			k.record(o)
 			clear(k.unstored) // record has queued the object for the cache, but it is stored already
 		}

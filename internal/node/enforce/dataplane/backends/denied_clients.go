@@ -41,8 +41,11 @@ func (d *DeniedClients) Of(s *state.State, server *identity.Workload) (out []rul
 
 	for id, list := range d.denied {
 		client := s.View.Workload(id)
-		followsPolicies := s.Quarantines[id] != nil || s.SetOf(id) == s.Policies.Set && s.UnreadableFor(id) == ""
-		if client == nil || !followsPolicies || !s.Enforces(client) {
+		if client == nil {
+			continue
+		}
+		followsPolicies := s.QuarantineOf(client) != nil || s.SetOf(id) == s.Policies.Set && s.UnreadableFor(id) == ""
+		if !followsPolicies || !s.Enforces(client) {
 			continue
 		}
 		for _, a := range list {

@@ -89,6 +89,9 @@ func (h *Holder) Sides(s *state.State, me *identity.Workload, sides policy.Sides
 	h.mu.Lock()
 	before, had, candidates := h.before, h.sides, h.held
 	h.mu.Unlock()
+	if before != nil {
+		before = before.At(s.View) // a quarantine applies to a name, which only a view has
+	}
 
 	if !s.Enforces(me) {
 		candidates = nil // a lower mode, above all the emergency switch, applies immediately
@@ -97,7 +100,7 @@ func (h *Holder) Sides(s *state.State, me *identity.Workload, sides policy.Sides
 		if had != nil {
 			servers, clients = widened(had.Egress, sides.Egress), widened(had.Ingress, sides.Ingress)
 		}
-		c := change{before.At(s.View), s, me}
+		c := change{before, s, me}
 		candidates = slices.Concat(candidates, c.moved(policy.Egress, servers), c.moved(policy.Ingress, clients))
 	}
 

@@ -144,7 +144,7 @@ func (w *Watcher) takeDue(now time.Time, readsResponses bool) (out []Denied) {
 		} else {
 			w.history.passed.Add(1)
 		}
-		if d.exists || !d.answered {
+		if (d.exists || !d.answered) && !w.rules.Quarantined { // otherwise protect would ask whether to allow the name
 			w.history.add(service, d.name, requested)
 		}
 		by := w.rules.DeniedBy(d.name)
@@ -157,6 +157,8 @@ func (w *Watcher) takeDue(now time.Time, readsResponses bool) (out []Denied) {
 			Policy:   by.String(),
 			Rule:     w.owner.RuleAfterLookup(w.me, d.name),
 			Stopped:  d.stopped,
+
+			Quarantined: w.rules.Quarantined,
 		}
 		out = append(out, Denied{Lookup: l, Queried: d.at, By: by.Key(), Mode: w.rules.Mode})
 	}

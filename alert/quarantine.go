@@ -1,0 +1,36 @@
+package alert
+
+import (
+	"slices"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
+)
+
+// quarantineAdvice is the advice for a call that a quarantine blocked. No rule could allow it.
+func quarantineAdvice() string {
+	return "a quarantine blocks this until it is lifted; see: " + command.Quarantines().String()
+}
+
+// decidable returns the current edges that a user can allow or deny.
+func (d *Details) decidable() []Edge {
+	return slices.DeleteFunc(slices.Clone(d.current()), func(e Edge) bool { return e.Quarantined })
+}
+
+// OnlyQuarantined reports whether the alert is about nothing but calls that a quarantine blocked.
+func (a *Alert) OnlyQuarantined() bool {
+	return a.allowable() && a.Details != nil && len(a.Details.Edges) > 0 && len(a.Details.decidable()) == 0
+}
+
+// adviseQuarantine adds the command that cuts off the client, if the alert indicates an attack from a workload.
+func (a *Alert) adviseQuarantine() {
+	isAttack := a.Severity.AtLeast(High) && techniqueOf(a) != ""
+	if !isAttack || a.Client.Workload == "" || a.OnlyQuarantined() {
+		return
+	}
+	cut := command.Quarantine(a.ID)
+	if a.Advice != "" {
+		a.Advice += "; "
+	}
+	a.Advice += "to cut it off: " + cut.String()
+	a.Details.Commands = command.Collect(a.Details.Commands, cut)
+}

@@ -1,0 +1,79 @@
+package api
+
+import (
+	"context"
+	"net/http"
+	"time"
+)
+
+// PathQuarantines cuts workloads off. GET returns [Quarantines]. POST takes a [QuarantineRequest], waits for the nodes of
+// its workloads, and returns a [QuarantineResult].
+const PathQuarantines = "/v1/quarantines"
+
+// Quarantine cuts off a service or one workload. Only the permitted calls of a workload's node still pass.
+type Quarantine struct {
+	Kind   string    `json:"kind"`            // service or workload
+	Name   string    `json:"name"`            // namespace/name
+	Source string    `json:"source"`          // command, namespace (an annotation) or response
+	Alert  string    `json:"alert,omitempty"` // the alert whose acknowledgement ends it
+	Since  time.Time `json:"since,omitzero"`  // zero for a response
+	Until  time.Time `json:"until,omitzero"`  // zero if it lasts until it is lifted, and for a response
+
+	Reason    string                `json:"reason,omitempty"` // for a response: its alert and its end
+	Workloads []QuarantinedWorkload `json:"workloads,omitempty"`
+}
+
+// The values of Quarantine.Kind.
+const (
+	QuarantineOfService  = "service" // includes its future workloads
+	QuarantineOfWorkload = "workload"
+)
+
+// QuarantinedWorkload is a running workload that a quarantine or a request covers.
+type QuarantinedWorkload struct {
+	Name    string `json:"name"` // namespace/name
+	Service string `json:"service"`
+	Node    string `json:"node,omitempty"`
+	Problem string `json:"problem,omitempty"` // why its node does not confirm that it is cut off or, after a lift, released
+}
+
+// Quarantines are those of all nodes.
+type Quarantines struct {
+	Quarantines []Quarantine  `json:"quarantines"`
+	Missing     []MissingNode `json:"missing,omitempty"` // nodes whose responses are unknown
+}
+
+// QuarantineRequest sets or lifts quarantines. It names services and workloads, an alert, or a signed document.
+type QuarantineRequest struct {
+	Services  []string `json:"services,omitempty"`  // namespace/name
+	Workloads []string `json:"workloads,omitempty"` // likewise
+	Alert     string   `json:"alert,omitempty"`     // the running workloads of its client, until it is acknowledged
+	Signed    string   `json:"signed,omitempty"`    // the output of "bulkhead policy sign --quarantine"; excludes For and Lift
+
+	For  string `json:"for,omitempty"`  // a duration, such as "2h"; empty: until it is lifted
+	Lift bool   `json:"lift,omitempty"` // for a service, this includes the quarantines of its single workloads
+
+	DryRun bool `json:"dryRun,omitempty"` // only report what the request covers
+	Stored bool `json:"stored,omitempty"` // the caller has written the request to a Namespace, so only wait for it
+}
+
+// QuarantineResult is the effect of a request. It took effect unless a workload has a Problem.
+type QuarantineResult struct {
+	Quarantines []Quarantine          `json:"quarantines"`      // that the request sets or lifts, without their workloads
+	Lifted      bool                  `json:"lifted,omitempty"` // the request lifts them
+	Workloads   []QuarantinedWorkload `json:"workloads"`
+
+	Clients  []string `json:"clients,omitempty"` // that were seen to call the services of the workloads, and lose them
+	Spared   int      `json:"spared,omitempty"`  // the running workloads of those services that stay connected
+	Warnings []string `json:"warnings,omitempty"`
+}
+
+// Quarantines lists the quarantines of all nodes.
+func (c *Client) Quarantines(ctx context.Context) (Quarantines, error) {
+	return get[Quarantines](ctx, c, PathQuarantines, nil)
+}
+
+// Quarantine sets or lifts quarantines.
+func (c *Client) Quarantine(ctx context.Context, r QuarantineRequest) (QuarantineResult, error) {
+	return send[QuarantineResult](ctx, c, http.MethodPost, PathQuarantines, r)
+}

@@ -1,0 +1,216 @@
+package backend
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"maps"
+	"net/url"
+	"slices"
+	"time"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/bulkhead-firewall/bulkhead/alert"
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
+	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
+	"github.com/bulkhead-firewall/bulkhead/internal/restclient"
+	"github.com/bulkhead-firewall/bulkhead/kube"
+)
+
+// A quarantine by name is an annotation of its Namespace, so it needs the same right as a mode and outlasts all nodes. The
+// daemons keep those of alerts, which an acknowledgement must end, and signed ones.
+
+// quarantine implements POST on api.PathQuarantines.
+func (b *Cluster) quarantine(ctx context.Context, r api.QuarantineRequest) (api.QuarantineResult, error) {
+	if r.Signed != "" {
+		return b.daemon.Quarantine(ctx, r)
+	}
+	dry := r
+	dry.DryRun = true
+	preview, err := b.daemon.Quarantine(ctx, dry) // sets b.graphs if RBAC denies it
+	if b.IsTeam() {
+		r, preview, err = b.previewAsTeam(ctx, r)
+	}
+	if err != nil {
+		return preview, err
+	}
+
+	if r.Alert != "" {
+		for _, q := range preview.Quarantines {
+			dry.Workloads = append(dry.Workloads, q.Name)
+		}
+		err = b.annotate(ctx, dry) // only checks the right
+	} else {
+		err = b.annotate(ctx, r)
+	}
+	switch {
+	case err != nil || r.DryRun:
+		return preview, err
+	case b.IsTeam():
+		preview.Warnings = append(preview.Warnings, "it is stored in the Namespace, but only administrators can see whether the nodes have applied it")
+		return preview, nil
+	}
+
+	// A lift also ends the quarantines that the daemons keep, unless that needs a signature.
+	r.Stored = r.Alert == "" && !r.Lift
+	out, err := b.daemon.Quarantine(ctx, r)
+	if r.Alert == "" && r.Lift && api.HasCode(err, api.Denied) {
+		r.Stored = true
+		out, err = b.daemon.Quarantine(ctx, r)
+	}
+	if r.Alert == "" {
+		for i := range out.Quarantines {
+			out.Quarantines[i].Source = state.QuarantineByNamespace
+		}
+		err = withSuffix(err, "; the change is stored in the Namespace")
+	}
+	return out, err
+}
+
+// previewAsTeam previews a request from the ServiceGraphs. It returns the request with the workloads of its alert in
+// place of that, because a team acknowledges none.
+func (b *Cluster) previewAsTeam(ctx context.Context, r api.QuarantineRequest) (_ api.QuarantineRequest, out api.QuarantineResult, err error) {
+	out = api.QuarantineResult{Lifted: r.Lift, Workloads: []api.QuarantinedWorkload{}}
+	if r.Alert != "" {
+		alerts, err := b.daemon.Alerts(ctx, "", 0)
+		for _, raw := range alerts {
+			var a alert.Alert
+			if json.Unmarshal(raw, &a) == nil && a.ID == r.Alert && a.Client.Workload != "" {
+				r.Workloads = ordered.Union(r.Workloads, []string{a.Client.Workload})
+			}
+		}
+		if err != nil {
+			return r, out, err
+		}
+		r.Alert = ""
+	}
+
+	orders, err := state.QuarantineOrdersOf(r, time.Now())
+	if err != nil {
+		return r, out, err
+	}
+	services := slices.Clone(r.Services)
+	for _, o := range orders {
+		o.InNamespace = true
+		out.Quarantines = append(out.Quarantines, o.Row())
+		for _, s := range b.servicesIn(ctx, o.Namespace) {
+			if o.Kind == api.QuarantineOfWorkload && slices.Contains(s.Workloads, o.Name) {
+				services = append(services, s.Name)
+			}
+		}
+	}
+
+	graph, err := b.daemon.Graph(ctx)
+	for _, e := range graph.Edges {
+		if !r.Lift && slices.Contains(services, e.Server) && e.Client != "node" && e.Verdict != api.VerdictDeny {
+			out.Clients = ordered.Union(out.Clients, []string{e.Client})
+		}
+	}
+	return r, out, err
+}
+
+// servicesIn returns the services of a namespace, or none if they are unknown.
+func (b *Cluster) servicesIn(ctx context.Context, namespace string) []api.Service {
+	list, _ := b.daemon.Services(ctx, namespace) // resolving the names of the request has reported a failure
+	return list
+}
+
+// annotate writes the services and workloads of a request to their Namespaces.
+func (b *Cluster) annotate(ctx context.Context, r api.QuarantineRequest) error {
+	orders, err := state.QuarantineOrdersOf(r, time.Now().UTC().Truncate(time.Millisecond))
+	if err != nil {
+		return err
+	}
+	byNamespace := map[string][]state.QuarantineOrder{}
+	for _, o := range orders {
+		byNamespace[o.Namespace] = append(byNamespace[o.Namespace], o)
+		if !o.Lift || o.Kind != api.QuarantineOfService {
+			continue
+		}
+		for _, s := range b.servicesIn(ctx, o.Namespace) {
+			for _, pod := range s.Workloads {
+				if s.Name == o.String() {
+					target := state.QuarantineTarget{Kind: api.QuarantineOfWorkload, Namespace: o.Namespace, Name: pod}
+					byNamespace[o.Namespace] = append(byNamespace[o.Namespace], state.QuarantineOrder{QuarantineTarget: target, Lift: true})
+				}
+			}
+		}
+	}
+
+	for _, namespace := range slices.Sorted(maps.Keys(byNamespace)) {
+		const maxAttempts = 5
+		err := b.patchQuarantines(ctx, namespace, byNamespace[namespace], r.DryRun)
+		for attempt := 1; api.HasCode(err, api.Conflict) && attempt < maxAttempts; attempt++ {
+			err = b.patchQuarantines(ctx, namespace, byNamespace[namespace], r.DryRun)
+		}
+		var refusal *api.Error
+		if errors.As(err, &refusal) && refusal.Code == api.Denied {
+			return api.Errorf(api.Denied, "%v; like a mode, a quarantine needs the right to patch the Namespace %s; ask an administrator", err, namespace)
+		} else if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// patchQuarantines edits the annotation of one Namespace. It fails if that has changed since it was read. Tools such as
+// Argo CD and Flux do not own the key, so it is written even if they manage the Namespace.
+func (b *Cluster) patchQuarantines(ctx context.Context, namespace string, orders []state.QuarantineOrder, dryRun bool) error {
+	list, version, err := b.annotatedQuarantines(ctx, namespace)
+	if err != nil {
+		return err
+	}
+	for _, o := range orders {
+		list = slices.DeleteFunc(list, func(old state.QuarantineOrder) bool { return old.QuarantineTarget == o.QuarantineTarget })
+		if !o.Lift {
+			list = append(list, o)
+		}
+	}
+	if len(list) > state.MaxQuarantines {
+		return api.Errorf(api.BadRequest, "more than %d quarantines in namespace %s; lift some, or quarantine whole services", state.MaxQuarantines, namespace)
+	}
+
+	var value any // null removes the annotation
+	if len(list) > 0 {
+		text, _ := json.Marshal(list) // strings and times
+		value = string(text)
+	}
+	metadata := map[string]any{"resourceVersion": version, "annotations": map[string]any{kube.QuarantineAnnotation: value}}
+	r := restclient.Request{
+		Path: namespaceObject(namespace).path(), Query: url.Values{"fieldManager": {fieldManager}},
+		Patch: types.MergePatchType, Body: map[string]any{"metadata": metadata},
+	}
+	if dryRun {
+		r.Query.Set("dryRun", metav1.DryRunAll)
+	}
+	return b.kube.Do(ctx, r, nil)
+}
+
+// annotatedQuarantines returns the orders of a Namespace that apply now, and its resource version.
+func (b *Cluster) annotatedQuarantines(ctx context.Context, namespace string) (list []state.QuarantineOrder, version string, err error) {
+	var live object
+	if err := b.kube.Get(ctx, namespaceObject(namespace).path(), &live); err != nil {
+		return nil, "", err
+	}
+	if list, err = state.ParseQuarantines(namespace, live.Annotations[kube.QuarantineAnnotation]); err != nil {
+		return nil, "", api.Errorf(api.BadRequest, "%v; correct or remove it", err)
+	}
+	return slices.DeleteFunc(list, func(o state.QuarantineOrder) bool { return !o.AppliesAt(time.Now()) }), live.ResourceVersion, nil
+}
+
+// quarantines implements GET on api.PathQuarantines. A team gets those of its Namespace.
+func (b *Cluster) quarantines(ctx context.Context) (api.Quarantines, error) {
+	out, err := b.daemon.Quarantines(ctx) // sets b.graphs if RBAC denies it
+	if !b.IsTeam() {
+		return out, err
+	}
+	list, _, err := b.annotatedQuarantines(ctx, b.options.Scope())
+	out = api.Quarantines{Quarantines: []api.Quarantine{}}
+	for _, o := range list {
+		out.Quarantines = append(out.Quarantines, o.Row())
+	}
+	return out, err
+}

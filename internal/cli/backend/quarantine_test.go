@@ -1,0 +1,55 @@
+package backend
+
+import (
+	"fmt"
+	"net/http"
+	"strings"
+	"testing"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/testkit/wait"
+	"github.com/bulkhead-firewall/bulkhead/kube"
+)
+
+func TestQuarantineIsAnAnnotation(t *testing.T) {
+	c := newCluster(t)
+	change := func(r api.QuarantineRequest) error {
+		r.Services = []string{"shop/db"}
+		_, err := c.client.Quarantine(t.Context(), r)
+		return err
+	}
+	want := func(when string, count int) {
+		t.Helper()
+		if annotated := strings.Contains(c.dump(), kube.QuarantineAnnotation); annotated != (count > 0) {
+			t.Errorf("%s: got the objects %s", when, c.dump())
+		}
+		wait.For(t, when, func() error {
+			if got := c.node.Desired.Snapshot().Ordered.List(); len(got) != count || count > 0 && !got[0].InNamespace {
+				return fmt.Errorf("the node has %+v, want %d from the Namespace", got, count)
+			}
+			return nil
+		})
+	}
+
+	c.setFailure(func(r *http.Request) int {
+		if r.Method == http.MethodPatch {
+			return http.StatusForbidden
+		}
+		return 0
+	})
+	if err := change(api.QuarantineRequest{}); !api.HasCode(err, api.Denied) {
+		t.Errorf("without the right to change modes: got %v, want a refusal", err)
+	}
+	want("after a refusal", 0)
+	c.setFailure(func(*http.Request) int { return 0 })
+
+	for _, step := range []struct {
+		request api.QuarantineRequest
+		count   int
+	}{{api.QuarantineRequest{DryRun: true}, 0}, {api.QuarantineRequest{For: "1h"}, 1}, {api.QuarantineRequest{Lift: true}, 0}} {
+		if err := change(step.request); err != nil {
+			t.Fatal(err)
+		}
+		want(fmt.Sprintf("after %+v", step.request), step.count)
+	}
+}

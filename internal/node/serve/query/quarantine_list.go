@@ -1,0 +1,110 @@
+package query
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
+)
+
+// Quarantines lists the quarantines of users and of all nodes' responses, with the state of their workloads.
+func (q *Service) Quarantines(ctx context.Context) (api.Quarantines, error) {
+	table, missing := q.Protection.All(ctx)
+	s := table.State
+	out := api.Quarantines{Quarantines: []api.Quarantine{}, Missing: missing}
+	row := func(w *identity.Workload) api.QuarantinedWorkload {
+		return quarantinedRow(s.View, w, table.Of(w).Reason) // an enforced workload has no reason
+	}
+
+	for _, o := range s.Ordered.List() {
+		item := o.Row()
+		for _, w := range covered(s.View, []state.QuarantineOrder{o}) {
+			if w.HostNetwork || table.Counts(w) {
+				item.Workloads = append(item.Workloads, row(w))
+			}
+		}
+		out.Quarantines = append(out.Quarantines, item)
+	}
+	for _, w := range s.View.Workloads {
+		if _, rules := table.ReportOf(w); rules.Quarantined() && !s.Ordered.Covers(w) {
+			out.Quarantines = append(out.Quarantines, api.Quarantine{
+				Kind: api.QuarantineOfWorkload, Name: state.RulesKey(w), Source: state.QuarantineByResponse,
+				Reason: rules.Quarantine, Workloads: []api.QuarantinedWorkload{row(w)},
+			})
+		}
+	}
+	return out, nil
+}
+
+func quarantinedRow(view *identity.View, w *identity.Workload, problem string) api.QuarantinedWorkload {
+	return api.QuarantinedWorkload{Name: state.RulesKey(w), Service: w.Service.String(), Node: state.NodeOf(view, w), Problem: problem}
+}
+
+// covered returns the running workloads that some orders are about, including those in the network of their node.
+func covered(view *identity.View, orders []state.QuarantineOrder) (out []*identity.Workload) {
+	seen := map[*identity.Workload]bool{}
+	for _, o := range orders {
+		for _, w := range view.In(o.Namespace) {
+			if o.Covers(w) && (state.Runs(w) || w.HostNetwork) && !seen[w] {
+				seen[w] = true
+				out = append(out, w)
+			}
+		}
+	}
+	slices.SortFunc(out, func(a, b *identity.Workload) int { return strings.Compare(state.RulesKey(a), state.RulesKey(b)) })
+	return out
+}
+
+// orderLines describes the quarantines that users have set for one service, or for all with the zero value.
+func (q *Service) orderLines(service identity.Service) (out []string) {
+	s := q.Desired.Snapshot()
+	all := service == identity.Service{}
+	ofService := func(w *identity.Workload) bool { return w.Service == service }
+
+	for _, o := range s.Ordered.List() {
+		if !all && o.Namespace != service.Namespace {
+			continue
+		}
+		workloads := covered(s.View, []state.QuarantineOrder{o})
+		isService := o.Kind == api.QuarantineOfService && o.Name == service.Name
+		if !all && !isService && !slices.ContainsFunc(workloads, ofService) {
+			continue
+		}
+
+		name := o.Shown(s.View)
+		line := name + strings.TrimPrefix(o.Reason(), "it")
+		if o.Alert == "" {
+			line += "; " + command.Release(name).String() + " ends that"
+		}
+		out = append(out, line)
+		for _, w := range workloads {
+			out = append(out, q.faultLines(s.View, w)...)
+		}
+	}
+	return out
+}
+
+// responseLines is like orderLines for the quarantines of this node's responses.
+func (q *Service) responseLines(service identity.Service) (out []string) {
+	s := q.Desired.Snapshot()
+	for id, set := range s.Quarantines {
+		if w := s.View.Workload(id); w != nil && (service == identity.Service{} || w.Service == service) {
+			out = append(out, state.WorkloadTarget(w).Shown(s.View)+strings.TrimPrefix(state.QuarantineReason(set), "it"))
+			out = append(out, q.faultLines(s.View, w)...)
+		}
+	}
+	slices.Sort(out)
+	return out
+}
+
+// faultLines returns a line if the rules of a local workload cannot cut it off.
+func (q *Service) faultLines(view *identity.View, w *identity.Workload) []string {
+	if rules, _ := q.Dataplane.Confirmed(w.ID); rules.Problem != "" {
+		return []string{state.WorkloadTarget(w).Shown(view) + " is not cut off completely: " + rules.Problem}
+	}
+	return nil
+}
