@@ -6,7 +6,9 @@ import { Change } from './Change';
 import { legacyChange } from './legacy';
 import type { Live } from './live';
 import { Act, Panel, Told } from './Panel';
+import { QuarantineChange } from './Quarantine';
 import type { Actions } from './navigation';
+import { titleAmong } from './outcome';
 import { ago, clock, count, named, port, process, show } from './text';
 
 const signs = { low: '○', medium: '△', high: '▲', critical: '◆' };
@@ -42,7 +44,7 @@ export function AlertLines({ newestFirst, actions }: { newestFirst: Alert[]; act
       {incidents(newestFirst).map(({ worst: a, more, last }) => (
         <button key={a.id} class={'alert ' + a.severity} data-alert={a.id} title={show(a.reason)} onClick={() => actions.go({ at: 'alerts', id: a.id })}>
           <span class="severity"><span aria-hidden="true">{signs[a.severity]}</span> {a.severity}</span>
-          <span>{show(a.title ?? a.reason)}</span>
+          <span>{show(titleAmong(a, last, newestFirst))}</span>
           <span class="hint">{a.kind}{more > 0 && ` and ${more} more`} · {count(a.count, 'time')} · last {ago(a.last)}{(last.kind !== a.kind || last.verdict !== a.verdict) && ` · ${ago(last.last)}: ${show(last.title ?? last.reason)}`}</span>
         </button>
       ))}
@@ -112,16 +114,18 @@ function Incident({ alerts, actions }: { alerts: Alert[]; actions: Actions }) {
   };
   const mark = (m: object) => send('alerts/mark', { id: a.id, ...m }).then(actions.refresh, (e: Error) => setError(e.message));
   const edges = alerts.flatMap((o) => o.details?.edges ?? []).sort((x, y) => Date.parse(x.first) - Date.parse(y.first));
+  const decidable = !edges.length || edges.some((e) => !e.quarantined); // no rule allows what a quarantine blocks
   useEffect(() => edges[0] && actions.select(a.client.service, edges[0].server), [a.id]);
   return (
     <Panel title={`Alert ${a.id}`} kind={alerts.map((o) => `${signs[o.severity]} ${o.severity} · ${o.kind}`).join(', ')} onClose={actions.close}>
       {alerts.map((o) => <Cause key={keyOf(o)} alert={o} />)}
       <div class="buttons">
-        <button onClick={() => ask(true)}>Allow…</button>
-        <button onClick={() => ask(false)}>Deny…</button>
+        {decidable && <button onClick={() => ask(true)}>Allow…</button>}
+        {decidable && <button onClick={() => ask(false)}>Deny…</button>}
         <Act onClick={() => mark({ ack: true })}>Acknowledge</Act>
         <Act onClick={() => mark({ mute: new Date(Date.now() + 8 * 3600_000) })}>Mute for 8 h</Act>
       </div>
+      {decidable && a.client.workload && <QuarantineChange request={{ alert: a.id }} actions={actions} />}
       <Told error={error} />
       {change && (
         <Rules

@@ -13,6 +13,7 @@ import { hostOf, stateOf } from './model';
 import { ModeButtons, modes } from './Modes';
 import { Panel, Told } from './Panel';
 import { generated } from './Proposal';
+import { ServiceQuarantine } from './Quarantine';
 import { AlertLines, waits } from './Alerts';
 import { ServiceState } from './State';
 import type { Actions } from './navigation';
@@ -68,6 +69,7 @@ export function ServicePanel({ node, live, actions, focus, onFocus }: Props) {
           <AlertLines newestFirst={alerts} actions={actions} />
         </section>
       )}
+      {filtered && live.until === undefined && <ServiceQuarantine key={name} name={name} version={`${node.quarantined} ${node.protection?.status}`} actions={actions} />}
       <Neighbours of={name} title="Called by" edges={edges.filter((e) => ends.has(e.server))} end="client" actions={actions} />
       <Neighbours of={name} title="Calls" edges={edges.filter((e) => ends.has(e.client))} end="server" actions={actions} />
       {filtered && live.until !== undefined && <p class="hint">The following shows the present.</p>}

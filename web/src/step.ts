@@ -11,6 +11,8 @@ export const steps = {
   enforced: { sign: '●●●', word: 'enforced', hint: 'Its policy is enforced' },
   unconfirmed: { sign: '?', word: 'unconfirmed', hint: 'A daemon has not confirmed its rules' },
   unprotected: { sign: '!', word: 'unprotected', hint: 'A workload runs without rules' },
+  quarantined: { sign: '×', word: 'quarantined', hint: 'It reaches nothing, and only its node can call it' },
+  'partly-quarantined': { sign: '×', word: 'quarantine', hint: 'Some of its workloads are in quarantine' },
   mixed: { sign: '◌', word: 'mixed', hint: 'Its services are in different states' },
 };
 
@@ -23,6 +25,7 @@ export type Step = keyof typeof steps;
 export function stepOf(n: GraphNode, row?: ServiceMode): Step | undefined {
   const status = n.protection?.status;
   if (status === 'unconfirmed' || status === 'unprotected') return status;
+  if (n.quarantined) return n.quarantined < n.workloads ? 'partly-quarantined' : 'quarantined';
   if (!n.mode) return undefined;
   if (row?.stage === 'learning' && n.mode !== 'learn' && !row.isolated?.length) return 'open';
   if (row?.stage && row.stage in steps) return row.stage as Step;
