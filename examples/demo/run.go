@@ -88,6 +88,7 @@ func perform(ctx context.Context, s *stage, t *teller, learn bool) error {
 		{"Alerts: who, what, why", actAlerts},
 		{"Allow: one command opens a call, and one closes it again", actAllow},
 		{"Audit: who got into " + victimService + ", and what let them?", actAudit},
+		{"Quarantine: one command cuts " + attackerService + " off", actQuarantine},
 	}
 	if learn {
 		acts = acts[:learning]

@@ -103,6 +103,7 @@ func generate(seed uint64, platform string) result {
 			}
 		}
 		g.conclude(take)
+		take(g.lastQuarantine()...)
 	})
 }
 
