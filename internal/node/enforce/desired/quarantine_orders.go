@@ -92,7 +92,7 @@ func (st *State) EndAlertQuarantines(ctx context.Context, acknowledged func(stat
 	q.mu.Unlock()
 
 	if len(lifts) > 0 {
-		_ = st.storeQuarantines() // the status reports a failure
+		st.FlushQuarantines()
 		st.auditQuarantines(ctx, lifts)
 	}
 }
@@ -193,7 +193,7 @@ func (st *State) routineQuarantines(ctx context.Context) error {
 		wait, cancel := context.WithTimeout(ctx, quarantineSyncWait)
 		st.hooks.Dataplane.Sync(wait, "quarantine")
 		cancel()
-		_ = st.storeQuarantines() // the status reports a failure
+		st.FlushQuarantines()
 	}
 	return nil
 }

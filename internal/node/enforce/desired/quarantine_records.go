@@ -142,6 +142,9 @@ func (st *State) restoreQuarantines() {
 	st.FollowQuarantines()
 }
 
+// FlushQuarantines returns when the quarantines that apply are stored, or that has failed, which the status reports.
+func (st *State) FlushQuarantines() { _ = st.storeQuarantines() }
+
 // storeQuarantines writes the records if they have changed.
 func (st *State) storeQuarantines() error {
 	q := &st.quarantines
