@@ -44,18 +44,19 @@ func (p *player) quarantine(args []string) {
 		return
 	}
 
+	name := s.project + "/" + s.name // a release may have renamed it
 	q := &isolation{service: s, nodeBefore: map[call]answer{}}
 	for _, port := range servicePorts {
 		x := call{nodeEnd, s.id, port}
 		q.nodeBefore[x] = p.explainOn(s.host, x).verdict().passes
 	}
 	t := p.turn("quarantine", func(t *turn) {
-		q.set = p.executeNoted("quarantine", s.id, "--yes")
+		q.set = p.executeNoted("quarantine", name, "--yes")
 		restore := p.disturb(t, q, args[1])
 		p.settle()
 		p.observeIsolation(t, q)
 		restore()
-		q.lift = p.executeNoted("quarantine", s.id, "--lift", "--yes")
+		q.lift = p.executeNoted("quarantine", name, "--lift", "--yes")
 	})
 	p.past[len(p.past)-1].diverged = true // neither matrix of the turn has the verdicts during the quarantine
 
