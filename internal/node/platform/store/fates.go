@@ -24,6 +24,7 @@ var Fates = map[string]struct {
 	"bucket said":         {HandedOver, "replicated keys, which are published right after the commit"},
 	"key defaultMode":     {HandedOver, "replicated keys"},
 	"key emergencySwitch": {HandedOver, "replicated keys"},
+	"key quarantines":     {HandedOver, "replicated keys"},
 	"bucket history":      {HandedOver, "every node records each change under one number, and a new node copies the history"},
 	"bucket texts":        {HandedOver, "with the history"},
 	"bucket textUses":     {Disposable, "derived from the history"},
