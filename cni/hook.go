@@ -134,7 +134,7 @@ func rootless() bool {
 // HookEnd notifies the daemon that a container has ended. Errors are only printed.
 func HookEnd(c *Config, id string) {
 	journalErr := Journal{Dir: c.PendingDir}.Remove(id, hookInterface)
-	daemonErr := callWithTimeout(c, api.CNIRequest{Command: "DEL", ContainerID: id})
+	daemonErr := callOptional(c, api.CNIRequest{Command: "DEL", ContainerID: id})
 	if err := errors.Join(journalErr, daemonErr); err != nil {
 		fmt.Fprintf(os.Stderr, "bulkhead-cni: end of %s: %v\n", id, err)
 	}

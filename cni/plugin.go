@@ -72,7 +72,7 @@ func add(c *Config, req api.CNIRequest) error {
 
 // addOrJournal journals the attachment if the daemon is unavailable.
 func addOrJournal(c *Config, req api.CNIRequest, why exemption) error {
-	ctx, cancel := context.WithTimeout(context.Background(), c.Timeout)
+	ctx, cancel := whileResponsive(c)
 	defer cancel()
 	err := call(ctx, c, req)
 	if isUnavailable(err) {
@@ -180,7 +180,7 @@ func Del(args *skel.CmdArgs) error {
 	req := request("DEL", args, c)
 	report(addPrevResult(&req, args, c))
 	report(Journal{Dir: c.PendingDir}.Remove(args.ContainerID, args.IfName))
-	report(callWithTimeout(c, req))
+	report(callOptional(c, req))
 	return nil
 }
 
