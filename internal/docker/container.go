@@ -131,10 +131,18 @@ func (c container) mayBeConnected() bool {
 	return c.HostConfig.NetworkMode == "none" && !c.Config.NetworkDisabled && !orchestrated
 }
 
-// restarts reports whether the container's restart policy is in effect. It is not before the first successful start.
-func (c container) restarts() bool {
+func (c container) hasRestartPolicy() bool {
 	policy := c.HostConfig.RestartPolicy.Name
-	return policy != "" && policy != "no" && c.HasBeenStartedBefore && !c.HasBeenManuallyStopped
+	return policy != "" && policy != "no"
+}
+
+// failedToStart reports whether the last attempt to start the container has failed.
+func (c container) failedToStart() bool { return !c.State.Running && c.State.Error != "" }
+
+// restarts reports whether the container's restart policy is in effect. It is not before the first successful start. A
+// container that the user has stopped counts again once the user has tried to start it, as "docker restart" does.
+func (c container) restarts() bool {
+	return c.hasRestartPolicy() && c.HasBeenStartedBefore && (!c.HasBeenManuallyStopped || c.failedToStart())
 }
 
 // needs reports whether the container only works while another one runs, because it shares a namespace or has a link.

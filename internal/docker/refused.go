@@ -70,7 +70,8 @@ func StartRefused(ctx context.Context, dockerSocket, socket string, started func
 }
 
 // StartAllRefused takes the place of bulkheadd once containers can start without it. It repeats [StartRefused] as long as
-// that makes progress, which it prints. It returns the names of the containers that did not start, sorted.
+// that makes progress, which it prints. A user has asked for it, so it needs no restart policy, except for the first run of a
+// container: that may be a job which the user has repeated since. It returns the names of the containers that did not start, sorted.
 func StartAllRefused(ctx context.Context, dockerSocket, socket string, out io.Writer) (notStarted []string) {
 	waiting := notes(socket)
 	if len(waiting) == 0 {
@@ -80,6 +81,7 @@ func StartAllRefused(ctx context.Context, dockerSocket, socket string, out io.Wr
 	r := newRestarter(dockerSocket, socket, func(name string) {
 		fmt.Fprintf(out, "started the container %s, whose restart Bulkhead had refused\n", name)
 	})
+	r.all = true
 
 	for lastProgress := time.Now(); len(waiting) > 0 && time.Since(lastProgress) < stallWait; time.Sleep(passPause) {
 		err := r.pass(ctx)
@@ -120,6 +122,7 @@ func modified(file string) time.Time {
 type restarter struct {
 	dockerSocket, socket string
 	dataRoot             string // set by pass
+	all                  bool   // see [StartAllRefused]
 
 	mu      sync.Mutex
 	started func(name string)
@@ -174,7 +177,14 @@ func (r *restarter) pass(ctx context.Context) error {
 // repeated.
 func (r *restarter) resume(ctx context.Context, dir string, refusedAt time.Time) (done bool) {
 	c, err := readContainer(dir)
-	if err != nil || !c.restarts() { // it was removed, stopped or updated meanwhile
+	switch {
+	case err != nil: // it was removed
+		return true
+	case c.restarts():
+	case !r.all || !c.failedToStart(): // it was stopped or started meanwhile, or is left to the user
+		return true
+	case !c.HasBeenStartedBefore && !c.hasRestartPolicy():
+		r.fail(c.name(), "it has never run; start it if you still need it, or remove it")
 		return true
 	}
 	action := "/start"
@@ -201,8 +211,7 @@ func (r *restarter) resume(ctx context.Context, dir string, refusedAt time.Time)
 	}
 	done = true
 	for _, other := range all {
-		failedToStart := !other.State.Running && other.State.Error != ""
-		if failedToStart && other.needs(c) {
+		if other.failedToStart() && other.needs(c) {
 			otherDone := r.resume(ctx, other.dir, refusedAt)
 			done = done && otherDone
 		}

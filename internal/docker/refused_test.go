@@ -2,6 +2,7 @@ package docker
 
 import (
 	"fmt"
+	"io"
 	"net"
 	"net/http"
 	"os"
@@ -9,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 )
 
@@ -55,5 +57,58 @@ func TestStartAllRefused(t *testing.T) {
 	got := StartAllRefused(t.Context(), dockerSocket, socket, &out)
 	if !slices.Equal(got, []string{"broken"}) || strings.Count(out.String(), "started the container") != 3 {
 		t.Errorf("not started: %q, want only broken; output:\n%s", got, &out)
+	}
+}
+
+func TestWhichRefusedContainersStart(t *testing.T) {
+	const failed, ran, stopped = `"State": {"Error": "refused"}`, `"HasBeenStartedBefore": true`, `"HasBeenManuallyStopped": true`
+	for _, tt := range []struct {
+		name, policy       string
+		state              []string
+		byDaemon, bySwitch string
+	}{
+		{"docker restart", "always", []string{failed, ran, stopped}, "started", "started"},
+		{"stopped in its restart loop", "always", []string{ran, stopped}, "left", "left"},
+		{"docker start", "no", []string{failed, ran, stopped}, "left", "started"},
+		{"docker compose up", "unless-stopped", []string{failed}, "left", "started"},
+		{"docker run", "no", []string{failed}, "left", "named"},
+	} {
+		root := t.TempDir()
+		socket, dockerSocket, dir := filepath.Join(root, "api.sock"), filepath.Join(root, "d.sock"), filepath.Join(root, "containers", "c")
+		if err := os.MkdirAll(dir, 0o700); err != nil {
+			t.Fatal(err)
+		}
+		write(t, dir+"/config.v2.json", `{"ID": "c", "Name": "/c", `+strings.Join(tt.state, ", ")+`}`)
+		write(t, dir+"/hostconfig.json", `{"RestartPolicy": {"Name": "`+tt.policy+`"}}`)
+
+		var starts atomic.Int32
+		mux := http.NewServeMux()
+		mux.HandleFunc("/info", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintf(w, `{"DockerRootDir": %q}`, root) })
+		mux.HandleFunc("/containers/c/start", func(w http.ResponseWriter, _ *http.Request) {
+			starts.Add(1)
+			w.WriteHeader(http.StatusNoContent)
+		})
+		listener, err := net.Listen("unix", dockerSocket)
+		if err != nil {
+			t.Fatal(err)
+		}
+		server := &http.Server{Handler: mux}
+		go server.Serve(listener)
+
+		outcome := func(start func() (named bool)) string {
+			if err := noteRefused(socket, "c"); err != nil {
+				t.Fatal(err)
+			}
+			if start() {
+				return "named"
+			}
+			return []string{"left", "started"}[starts.Swap(0)]
+		}
+		byDaemon := outcome(func() bool { return StartRefused(t.Context(), dockerSocket, socket, func(string) {}) != nil })
+		bySwitch := outcome(func() bool { return len(StartAllRefused(t.Context(), dockerSocket, socket, io.Discard)) > 0 })
+		if byDaemon != tt.byDaemon || bySwitch != tt.bySwitch {
+			t.Errorf("%s: got %s by the daemon and %s by the switch, want %s and %s", tt.name, byDaemon, bySwitch, tt.byDaemon, tt.bySwitch)
+		}
+		server.Close()
 	}
 }

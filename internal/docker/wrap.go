@@ -158,7 +158,7 @@ func prepareRetry(c *cni.Config, found container, err error) error {
 	if found.State.Restarting && found.HostConfig.RestartPolicy.MaximumRetryCount == 0 {
 		err = errors.Join(err, ErrRestartLater)
 	}
-	if found.restarts() {
+	if !found.HostConfig.AutoRemove {
 		err = errors.Join(err, noteRefused(c.Socket, found.ID))
 	}
 	return err
