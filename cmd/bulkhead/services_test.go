@@ -256,6 +256,7 @@ var serviceUses = []struct {
 	{line: "trace NAME shop/hub 80", fails: states}, // it needs a kernel
 	{line: "mode NAME"},
 	{line: "mode NAME enforce --dry-run", future: true},
+	{line: "quarantine NAME --dry-run"},
 	{line: "protect NAME --dry-run", fails: []string{announced, gone}},
 	{line: "protect shop/hub --accept traffic:NAME --dry-run", warns: true},
 	{line: "protect shop/hub --answer wide:NAME=keep --dry-run", future: true},

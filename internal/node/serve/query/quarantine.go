@@ -8,11 +8,14 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/alert"
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/resolve"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/config"
 	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
+	"github.com/bulkhead-firewall/bulkhead/policy"
 	"github.com/bulkhead-firewall/bulkhead/policy/sign"
 )
 
@@ -211,10 +214,23 @@ func (q *Service) previewQuarantine(view *identity.View, orders []state.Quaranti
 		}
 	}
 	for _, e := range q.Observer.AllEdges().Edges() {
-		if e.Server.Kind == identity.Pod && services[e.Server.Service] && e.Client.Kind != identity.Node && e.Passed() > 0 {
+		if e.Server.Kind == identity.Pod && services[e.Server.Service] && e.Client.Kind != identity.Node && e.Passed() > 0 && !isBlocked(s.At(view), &e) {
 			out.Clients = append(out.Clients, e.Client.String())
 		}
 	}
 	out.Clients = ordered.Union(out.Clients)
 	return out
+}
+
+// isBlocked reports whether no call of an edge passes now. It is false if an end is not running.
+func isBlocked(s *state.State, e *flow.Edge) (blocked bool) {
+	for _, client := range resolve.ClientsOf(s.View, e) {
+		for _, server := range resolve.ServersOf(s.View, e) {
+			if s.Outcome(policy.Connection{Client: client, Server: server, Protocol: e.Protocol, Port: e.Port}) != policy.Deny {
+				return false
+			}
+			blocked = true
+		}
+	}
+	return blocked
 }
