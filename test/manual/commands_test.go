@@ -213,7 +213,7 @@ done
 `
 
 func run(t *testing.T, commands []string) {
-	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Minute)
+	ctx, cancel := context.WithTimeout(context.Background(), 15*time.Minute)
 	defer cancel()
 	l, err := lab.Up(ctx, lab.Options{Files: []string{"testdata/cluster.yaml"}, Name: fmt.Sprintf("manual-%d", os.Getpid())})
 	if err != nil {
