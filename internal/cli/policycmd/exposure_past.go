@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -116,9 +117,21 @@ func (a *app) printPast(x past.Exposure, details bool) {
 		periodsTitle, callersTitle = "periods", "who got in"
 	}
 	a.section(periodsTitle, "SERVICE FROM TO FOR STATUS REASON", periods)
-	a.section("widening changes", "SERVICE TIME GAINED CHANGE", changes)
+	a.printChanges(changes, slices.ContainsFunc(x.Services, func(s *past.Service) bool { return s.ChangesIncomplete }))
 	a.section(callersTitle, "SERVICE CLIENT PORT FIRST LAST COUNT THROUGH", callers)
 	a.printGaps(x)
+}
+
+// printChanges does not present an incomplete list as all that happened.
+func (a *app) printChanges(rows [][]string, incomplete bool) {
+	if incomplete && len(rows) == 0 {
+		fmt.Fprintln(a.Out, "\nwidening changes: unknown during the gaps below, and none at other times")
+		return
+	}
+	a.section("widening changes", "SERVICE TIME GAINED CHANGE", rows)
+	if incomplete {
+		fmt.Fprintln(a.Out, "further changes during the gaps below are unknown")
+	}
 }
 
 // printGaps is part of the page, so that a saved copy states what it lacks.

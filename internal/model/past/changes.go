@@ -20,7 +20,12 @@ type Change = api.RecordedChange
 type changes struct {
 	list   []*sharedChange
 	latest map[string]*sharedChange // by edits
+
+	relaxing map[relaxation][]*sharedChange
 }
+
+// relaxation is the step of a service from mode enforce to another mode.
+type relaxation struct{ service, mode string }
 
 type sharedChange struct {
 	Change
@@ -29,7 +34,7 @@ type sharedChange struct {
 
 func (c *changes) add(page api.Records) {
 	if c.latest == nil {
-		c.latest = map[string]*sharedChange{}
+		c.latest, c.relaxing = map[string]*sharedChange{}, map[relaxation][]*sharedChange{}
 	}
 	for _, r := range page.Changes {
 		edits := fmt.Sprint(r.Edits)
@@ -38,6 +43,11 @@ func (c *changes) add(page api.Records) {
 			shared = &sharedChange{Change: r, applied: map[string]time.Time{}}
 			shared.Widened = nil
 			c.list, c.latest[edits] = append(c.list, shared), shared
+			for _, e := range r.Modes {
+				if key := (relaxation{e.Namespace + "/" + e.Name, e.After}); e.Before == "enforce" {
+					c.relaxing[key] = append(c.relaxing[key], shared)
+				}
+			}
 		}
 		if shared.Cause == history.CauseCluster && r.Cause != history.CauseCluster { // only its origin knows the user
 			shared.Node, shared.Number, shared.Cause, shared.Who, shared.Message = r.Node, r.Number, r.Cause, r.Who, r.Message
@@ -45,6 +55,16 @@ func (c *changes) add(page api.Records) {
 		shared.applied[r.Node] = r.Time
 		shared.Truncated = shared.Truncated || r.Truncated
 		shared.Widened = append(shared.Widened, r.Widened...)
+	}
+}
+
+// addSummary restores the widenings of modes that have gone with a removed node. Every node records the modes that a change
+// gives to all services, and a period in the summary of the removed one shows that it applied them.
+func (c *changes) addSummary(p api.ProtectionPeriod) {
+	for _, shared := range c.relaxing[relaxation{p.Service, p.Mode}] {
+		if p.Time.Sub(shared.Time).Abs() <= spread {
+			shared.Widened = append(shared.Widened, api.Widening{Service: p.Service})
+		}
 	}
 }
 

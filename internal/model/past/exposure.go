@@ -35,6 +35,8 @@ type Service struct {
 	Changes []Change  `json:"changes,omitempty"` // that widened it
 	Callers []*Caller `json:"callers,omitempty"` // that got in, by their first call
 
+	ChangesIncomplete bool `json:"changesIncomplete,omitempty"` // whether further changes widened it is unknown
+
 	callers map[callerKey]*Caller
 }
 
@@ -82,6 +84,9 @@ func ExposureOf(ctx context.Context, source Source, selection Selection) (Exposu
 	for name, service := range s.services {
 		service.Periods = timeline(append(service.Periods, s.doubts(service, inProtection, silent)...), s.Since, s.Until)
 		service.Changes = s.changes.widening(name)
+		service.ChangesIncomplete = len(silent) > 0 || slices.ContainsFunc(inChanges, func(g api.Gap) bool {
+			return concerns(g, name) && g.Reason != api.GapDown // a daemon records what it finds on its return
+		})
 		service.finishCallers()
 		x.Services = append(x.Services, service)
 	}
@@ -106,6 +111,9 @@ func (s *survey) addProtection(page api.Records) {
 			continue
 		}
 		service.Periods = extend(service.Periods, Period{p.Time, p.Last, stateOf(p)})
+		if p.Workload == "" {
+			s.changes.addSummary(p)
+		}
 	}
 }
 

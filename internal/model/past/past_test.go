@@ -121,6 +121,36 @@ func TestChangeAndItsCallers(t *testing.T) {
 	}
 }
 
+func TestChangesOfARemovedNode(t *testing.T) {
+	summary := func(status, mode string, from, to int) api.ProtectionPeriod {
+		p := period("gone", status, from, to)
+		p.Workload, p.Mode = "", mode
+		return p
+	}
+	on := api.RecordedChange{Node: "a", Time: at(2), Edits: []api.RecordedEdit{{Kind: api.EditSwitch, After: "on"}},
+		Modes: []api.RecordedEdit{{Kind: api.EditMode, Namespace: "shop", Name: "db", Before: "enforce", After: "learn"}}}
+	inQuarantine := on
+	inQuarantine.Time = at(7)
+
+	s := exposureOf(t, on, inQuarantine, summary(Enforced, "enforce", 0, 2), summary(Open, "learn", 2, 3), summary(Enforced, "enforce", 3, 10))
+	if len(s.Changes) != 1 || !s.Changes[0].Time.Equal(on.Time) {
+		t.Errorf("changes: %+v; want the switch that opened the service", s.Changes)
+	}
+}
+
+func TestIncompleteChanges(t *testing.T) {
+	own, other := gap("b", api.GapRemoved, 0, 4), gap("b", api.GapRemoved, 0, 4)
+	own.Service, other.Service = db, "shop/web"
+	for row, want := range map[any]bool{own: true, other: false, gap("a", api.GapDown, 1, 2): false, gap("a", api.GapLost, 1, 2): true} {
+		if got := exposureOf(t, row).ChangesIncomplete; got != want {
+			t.Errorf("%+v: got %t, want %t", row, got, want)
+		}
+	}
+	if !exposureOf(t, api.MissingNode{Node: "b"}).ChangesIncomplete {
+		t.Error("the changes are complete without the answer of a node")
+	}
+}
+
 func TestGraphAt(t *testing.T) {
 	source := sourceOf(period("a", Open, 0, 3), period("a", Enforced, 3, 20), gap("b", api.GapDown, 12, 14),
 		call("web", "egress", "allow", 1, 5), call("web", "ingress", "alert", 1, 3), call("web", "ingress", "deny", 3, 5),

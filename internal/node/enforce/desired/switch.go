@@ -173,8 +173,13 @@ func (st *State) storeModes(m *Modes) error {
 	ctx := context.Background()
 	p := st.newPlan(CauseCluster)
 	u := st.unstored.Load()
-	p.ModesBefore = st.storedModes.Load()
 	p.Modes = m
+
+	// Namespaces and policies have declared modes since the last write, which are no part of this change.
+	before := *st.storedModes.Load()
+	before.Labels = m.Labels
+	p.ModesBefore = before.Under(p.Before)
+
 	if u.produced(m) {
 		ctx = u.caller
 		p.Cause = u.plan.Cause

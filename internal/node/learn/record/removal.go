@@ -7,6 +7,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/files/downtime"
 	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
+	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
 // Without a daemon, the emergency switch removes all rules of the node, and only the next daemon restores them. That part
@@ -36,22 +37,26 @@ func (r *Recorder) recordRemoval(previous checkpoint) {
 	}
 
 	open := map[string]api.ProtectionPeriod{} // by workload
+	enforced := map[string]bool{}             // by workload: it was, or would have been without the switch
+	modes := r.desired.Snapshot().Modes.Lifted()
 	for _, w := range r.workloads {
 		p := api.ProtectionPeriod{Time: at, Workload: w.period.Workload, Service: w.period.Service}
 		if w.identity.Local && !w.identity.Adopted {
 			p.Time = ordered.Later(at, stamp(w.identity.Since))
 		}
 		open[p.Workload] = p
+		enforced[p.Workload] = (w.period.Ingress || w.period.Egress) && modes.Of(w.identity.Service) == policy.Enforce
 	}
 	for _, p := range previous.lastPeriods() {
 		open[p.Workload] = api.ProtectionPeriod{Time: at, Workload: p.Workload, Service: p.Service}
-		if widened := (api.Widening{Service: p.Service}); p.Status == api.ProtectionEnforced && !slices.Contains(change.Widened, widened) {
-			change.Widened = append(change.Widened, widened)
-		}
+		enforced[p.Workload] = p.Status == api.ProtectionEnforced
 	}
 
 	for _, name := range slices.Sorted(maps.Keys(open)) {
 		p := open[name]
+		if widened := (api.Widening{Service: p.Service}); enforced[name] && !slices.Contains(change.Widened, widened) {
+			change.Widened = append(change.Widened, widened)
+		}
 		p.Last, p.Node = r.started, r.env.Config.Node
 		p.Protection = api.Protection{Status: api.ProtectionNone, Reason: "the emergency switch removed its rules"}
 		if p.Time.Before(p.Last) {

@@ -42,11 +42,12 @@ type rig struct {
 	losses uint64
 	age    time.Duration // of the latest change of rules
 
-	removal *downtime.Order // that a starting daemon finds
+	defaultMode policy.Mode
+	removal     *downtime.Order // that a starting daemon finds
 }
 
 func newRig(t testing.TB, edits ...func(*rig)) *rig {
-	r := &rig{t: t, dir: t.TempDir(), now: noon, limits: config.Default().History}
+	r := &rig{t: t, dir: t.TempDir(), now: noon, limits: config.Default().History, defaultMode: policy.Enforce}
 	for _, edit := range edits {
 		edit(r)
 	}
@@ -60,7 +61,7 @@ func (r *rig) start() {
 		r.must(r.Store.Close())
 	}
 	r.Node = nodetest.Create(r.t, r.dir, func() time.Time { return r.now }, func(c *config.Config) {
-		c.Node, c.History, c.DefaultMode = "node-1", r.limits, policy.Enforce
+		c.Node, c.History, c.DefaultMode = "node-1", r.limits, r.defaultMode
 	})
 	r.pod("shop", "web", "web-1", web)
 	r.pod("shop", "db", "db-1", db)
