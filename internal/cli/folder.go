@@ -103,6 +103,7 @@ func (env *Env) CheckFolder(ctx context.Context, dir string, mayAsk bool) (stale
 	if err != nil || missing.isEmpty() {
 		return false, err
 	}
+	env.warnElsewhere(dir, missing.elsewhere)
 	if mayAsk && env.Confirm("this adds them to the files") == nil {
 		return false, env.addToFolder(dir, missing)
 	}
@@ -117,11 +118,14 @@ func (env *Env) TakeOver(ctx context.Context, dir string) error {
 	if err != nil {
 		return err
 	}
-	if missing.isEmpty() {
-		fmt.Fprintf(env.Err, "%s lacks no live change\n", quote.Text(dir))
-		return nil
+	env.warnElsewhere(dir, missing.elsewhere)
+	if !missing.isEmpty() {
+		return env.addToFolder(dir, missing)
 	}
-	return env.addToFolder(dir, missing)
+	if len(missing.elsewhere) == 0 {
+		fmt.Fprintf(env.Err, "%s lacks no live change\n", quote.Text(dir))
+	}
+	return nil
 }
 
 // liveChanges are the edits that give a folder what only the active policies have.
@@ -129,6 +133,10 @@ type liveChanges struct {
 	added    []api.PolicyText // parts that the folder's policies have gained
 	removed  []api.PolicyText // rules that they have lost
 	separate []api.PolicyText // new policies, which applying the folder leaves alone
+
+	// elsewhere are edited policies that the folder cannot take. Their manifests may have the edits already, so they do not
+	// make the folder stale.
+	elsewhere []folder.LivePolicy
 }
 
 func (c liveChanges) isEmpty() bool { return len(c.added)+len(c.removed)+len(c.separate) == 0 }
@@ -156,6 +164,9 @@ func (env *Env) compareFolder(ctx context.Context, dir string) (c liveChanges, e
 		return c, err
 	}
 	if c.separate, err = env.livePolicies(ctx, dir, read, active, env.belongsInFolder); err != nil {
+		return c, err
+	}
+	if c.elsewhere, err = env.editedElsewhere(ctx, dir, read, active); err != nil {
 		return c, err
 	}
 

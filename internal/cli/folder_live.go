@@ -2,12 +2,14 @@ package cli
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"sync"
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/policytools/folder"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -28,7 +30,28 @@ func (env *Env) livePolicies(
 	return edits, err
 }
 
-// belongsInFolder reports whether a separate policy is about the services of the folder, or those that the command names.
+// editedElsewhere returns the policies beside a folder that live commands have edited. Those of a controller are never edited.
+func (env *Env) editedElsewhere(ctx context.Context, dir string, read *api.Folder, active []api.Policy) ([]folder.LivePolicy, error) {
+	list, err := folder.EditedElsewhere(dir, read, active)
+	return slices.DeleteFunc(list, func(p folder.LivePolicy) bool {
+		return !env.belongsInFolder(p) || env.Backend != nil && env.Backend.IsManaged(ctx, p.PolicyName)
+	}), err
+}
+
+// warnElsewhere names the live edits that a folder cannot take over.
+func (env *Env) warnElsewhere(dir string, list []folder.LivePolicy) {
+	for _, p := range list {
+		env.Warn("%s is not in %s, so these rules of live commands cannot be taken over:", policy.Key(p.PolicyName).String(), dir)
+		for _, permission := range p.Accepted {
+			fmt.Fprintf(env.Err, "  %s\n", quote.Text(permission))
+		}
+	}
+	if len(list) > 0 {
+		env.Warn("applying a manifest that lacks them reverts them; add them to it, or move it into %s and take over again", dir)
+	}
+}
+
+// belongsInFolder reports whether a policy is about the services of the folder, or those that the command names.
 func (env *Env) belongsInFolder(p folder.LivePolicy) bool {
 	if p.Related || env.allNamespaces {
 		return true

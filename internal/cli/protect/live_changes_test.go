@@ -1,6 +1,8 @@
 package protect_test
 
 import (
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -62,6 +64,27 @@ func TestFolderAdoptsNoTemporaryOrForeignPolicy(t *testing.T) {
 	s.command("allow staging/api staging/db 80")
 	s.apply("", chartPolicy)
 	s.protect("", "--take-over --out "+dir, "lacks no live change")
+}
+
+func TestTakeOverNamesAnEditOutsideOfTheFolder(t *testing.T) {
+	s, dir := newShop(t), t.TempDir()
+	s.start("shop/web")
+	own := networkPolicy("own", selectsDB+", ingress: [{from: [{podSelector: {matchLabels: {app: api}}}], ports: [{port: 5432}]}]")
+	s.apply("enforce", own)
+	s.check(os.WriteFile(filepath.Join(dir, "web.yaml"), []byte(networkPolicy("web", "podSelector: {matchLabels: {app: web}}, policyTypes: [Egress]")), 0o600))
+	s.sync(dir)
+	s.command("allow shop/web shop/db 5432")
+
+	const named, rule = "NetworkPolicy shop/own is not in", "ingress TCP/5432 pods app=web"
+	s.protect("", "--take-over --out "+dir, "wrote", named, rule)
+	s.protect("", "--take-over --out "+dir, "!lacks no live change", named, rule)
+
+	// The remedy moves the other half of the call.
+	s.check(os.WriteFile(filepath.Join(dir, "own.yaml"), []byte(own), 0o600))
+	s.protect("", "--take-over --out "+dir, "wrote", "!"+named)
+	s.protect("", "--take-over --out "+dir, "lacks no live change")
+	s.sync(dir)
+	s.expect(true, shortcut)
 }
 
 func TestFolderTakesOverALiveRemoval(t *testing.T) {

@@ -10,20 +10,49 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/model/patch"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/policytext"
+	"github.com/bulkhead-firewall/bulkhead/internal/rules/reasons"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// LivePolicy is a separate policy that a live command has added, and that a folder lacks.
+// LivePolicy is a policy that a live command has added or edited, and that a folder lacks.
 type LivePolicy struct {
 	api.PolicyText          // the edit that adds it to the folder under the same name, so that a controller adopts it
 	Services       []string // that it selects
 	// Related is set if a policy of the folder selects one of these services too, or is in the same Kubernetes namespace.
 	Related bool
+	// Accepted has the permissions that commands have added; see [EditedElsewhere].
+	Accepted []string
 }
 
 // LivePolicies returns the separate policies that are active and not in a folder. It omits those that a node reads from a
 // file, those whose rules all expire, and those that commands have removed from the folder.
 func LivePolicies(dir string, folder *api.Folder, list []api.Policy, now time.Time) (out []LivePolicy, err error) {
+	others, err := outside(dir, folder, list)
+	for _, p := range others {
+		if p.After, err = adoptable(p.After, now); err != nil {
+			return nil, fmt.Errorf("%s: %w", policy.Key(p.PolicyName), err)
+		}
+		if p.After != "" {
+			out = append(out, p)
+		}
+	}
+	return out, err
+}
+
+// EditedElsewhere returns the active policies with [LivePolicy.Accepted] permissions that a folder lacks and cannot adopt,
+// because they are not separate ones. A copy would compete with their own manifests.
+func EditedElsewhere(dir string, folder *api.Folder, list []api.Policy) (out []LivePolicy, err error) {
+	others, err := outside(dir, folder, list)
+	for _, p := range others {
+		if p.Accepted = acceptedIn(p.After); len(p.Accepted) > 0 {
+			out = append(out, p)
+		}
+	}
+	return out, err
+}
+
+// outside returns the stored policies that a folder lacks, with their active texts.
+func outside(dir string, folder *api.Folder, list []api.Policy) (out []LivePolicy, err error) {
 	parsed, err := patch.ParseFolder(folder)
 	if err != nil {
 		return nil, err
@@ -47,20 +76,31 @@ func LivePolicies(dir string, folder *api.Folder, list []api.Policy, now time.Ti
 		if inFolder[key] || wasRemoved || !isStored || row.Mode != policy.ModeEnforce || row.Trial != "" {
 			continue
 		}
-		text, err := adoptable(row.YAML, now)
-		if err != nil {
-			return nil, fmt.Errorf("%s: %w", key, err)
-		}
-		if text == "" {
-			continue
-		}
 
-		p := LivePolicy{PolicyText: api.PolicyText{PolicyName: api.PolicyName(key), After: text}, Services: servicesOf(row)}
+		p := LivePolicy{PolicyText: api.PolicyText{PolicyName: api.PolicyName(key), After: row.YAML}, Services: servicesOf(row)}
 		p.Related = row.Source == state.SourceKubernetes && namespaces[key.Namespace] ||
 			slices.ContainsFunc(p.Services, func(service string) bool { return services[service] })
 		out = append(out, p)
 	}
 	return out, nil
+}
+
+// acceptedIn returns the permissions that commands have added to a policy, unless it is a separate one.
+func acceptedIn(text string) (out []string) {
+	if !strings.Contains(text, reasons.Annotation) {
+		return nil // saves parsing it
+	}
+	p, _ := policytext.Parse(text) // an invalid policy has nothing worth keeping
+	if p == nil || policytext.IsSeparate(p) {
+		return nil
+	}
+	table := reasons.Of(p)
+	for _, x := range reasons.Allowed(p) {
+		if table.Permission(x.Direction, x.Peer, x.Port).Basis == api.BasisAccepted {
+			out = append(out, x.Key())
+		}
+	}
+	return out
 }
 
 func servicesOf(p api.Policy) []string { return slices.Concat(p.Selects, p.Stopped) }
