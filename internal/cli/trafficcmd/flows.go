@@ -36,7 +36,7 @@ The table joins the reports of both ends; -o json, yaml and csv have both. The p
 	f.StringVar(&flags.until, "until", "", "end of the period, in the same forms (default: now)")
 	f.StringVar(&flags.Service, "service", "", "only flows involving this service")
 	f.StringVar(&flags.address, "address", "", "only flows involving this address or CIDR block")
-	f.StringVar(&flags.port, "port", "", "only flows to this port, such as 5432 or UDP/53")
+	f.StringVar(&flags.port, "port", "", "only flows to this port, such as 5432, UDP/53 or lookup")
 	f.StringVar(&flags.policy, "policy", "", "only flows that this policy decided")
 	f.StringVar(&flags.Verdict, "verdict", "", "only flows whose stricter end has this verdict: allow, alert or deny")
 	f.IntVar(&flags.Limit, "limit", 0, "maximum number of recent flows (0 for all)")

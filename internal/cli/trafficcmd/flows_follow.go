@@ -2,6 +2,9 @@ package trafficcmd
 
 import (
 	"context"
+	"errors"
+	"fmt"
+	"os"
 	"slices"
 	"sort"
 	"sync"
@@ -43,7 +46,8 @@ func (a *app) followFlows(ctx context.Context, flags flowFlags, q api.RecordQuer
 	ask.Limit = past
 
 	var follow flowStream = func(ctx context.Context, receive func(api.Flow) error) error {
-		return a.Client().FollowFlows(a.Scope(ctx, a.WarnMissing), ask, receive)
+		err := a.Client().FollowFlows(a.Scope(ctx, a.WarnMissing), ask, receive)
+		return withResumption(err, time.Now())
 	}
 	if filter.stricterVerdicts() != nil {
 		if past > 0 { // the daemon would count the flows that the filter omits
@@ -57,6 +61,20 @@ func (a *app) followFlows(ctx context.Context, flags flowFlags, q api.RecordQuer
 		}
 		return show(f)
 	})
+}
+
+// withResumption tells how to continue a stream that has lost its daemon. That replaces the usual remedies for a missing
+// daemon, which are for containers that cannot start.
+func withResumption(err error, now time.Time) error {
+	var dial *api.DialError
+	switch {
+	case errors.As(err, &dial) && !errors.Is(err, os.ErrPermission) && dial.Unsupported() == "":
+		err = fmt.Errorf("no daemon listens at %s: %w", dial.Socket, dial.Err)
+	case !api.HasCode(err, api.Stopping):
+		return err
+	}
+	return fmt.Errorf("%w; once it runs, repeat this command with --since %s to get the missed flows too",
+		err, now.Add(-lateFlow).Format(time.RFC3339))
 }
 
 // streamPrinter returns the function that prints the next flow of a stream.

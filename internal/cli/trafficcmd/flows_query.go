@@ -69,9 +69,12 @@ func (f flowFlags) query(now time.Time) (q api.RecordQuery, err error) {
 	return q, err
 }
 
-// parsePortFilter parses 53, UDP/53 or 53/udp. A number alone matches every protocol.
+// parsePortFilter parses 53, UDP/53, 53/udp or lookup. A number alone matches every protocol.
 func parsePortFilter(text string) (protocol string, port uint16, err error) {
-	invalid := fmt.Errorf("--port %q: want a number from 1 to 65535, or one with its protocol, such as UDP/53", text)
+	if text == api.ProtocolLookup {
+		return text, 0, nil
+	}
+	invalid := fmt.Errorf("--port %q: want a number from 1 to 65535, one with its protocol, such as UDP/53, or lookup", text)
 	number, name, both := strings.Cut(text, "/")
 	if both {
 		if _, err := strconv.Atoi(name); err == nil {
