@@ -26,6 +26,7 @@ var elsewhere = []struct{ command, file, says string }{
 	{"bulkhead-cni install --watch", "cni/install/watch_test.go", "Watch"},
 	{"bulkhead-lab", "cmd/bulkhead-lab/testdata/life.txtar", "bulkhead-lab up"},
 	{"bulkhead alerts -n quickstart", "test/runtime/quickstart_test.go", "quickstart-compose.md"},
+	{"bulkhead allow ID change:programs", "test/runtime/programs_test.go", `"change:programs"`},
 	{"bulkhead allow quickstart/", "test/runtime/quickstart_test.go", "quickstart-compose.md"},
 	{"bulkhead explain quickstart/", "test/runtime/quickstart_test.go", "quickstart-compose.md"},
 	{"bulkhead exposure quickstart/", "test/runtime/quickstart_test.go", "quickstart-compose.md"},
