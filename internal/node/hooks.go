@@ -66,7 +66,7 @@ func (n *Node) connectFlows(e env.Env) {
 		Rules: n.Dataplane.Confirmed, Open: n.Attach.OpenRecords, Identify: n.Observer.OpenCalls, HasElder: n.Lives.HasElder,
 	})
 	n.Setup.Connect(netsetup.Hooks{IsNew: n.Observer.IsNew, TeachesItself: n.Observer.TeachesItself})
-	n.Alerting.Connect(alerting.Hooks{ApplyJudged: n.Query.ApplyJudged, Sinks: []alert.Sink{n.Kubernetes}})
+	n.Alerting.Connect(alerting.Hooks{ApplyJudged: n.Query.ApplyJudged, Sinks: []alert.Sink{n.Kubernetes}, StateSince: n.Cluster.StateSince})
 	n.Delivery.Connect(delivery.Hooks{Alerts: n.Alerts.List.List})
 }
 

@@ -12,7 +12,8 @@ import (
 )
 
 // Each node adds the alerts that it has sent to the ledger. While it runs, it answers for them itself. Once it does not,
-// the others list them from the ledger, and can acknowledge and mute them as before.
+// the others list them from the ledger, and can acknowledge and mute them as before. A new machine with the same name has
+// to fetch the ledger before it can answer for them, so the others go on listing those of its predecessor.
 
 const (
 	// keepOpen and keepClosed are how long the ledger keeps an alert after its last event or its acknowledgement.
@@ -89,7 +90,7 @@ func (rs reports) until() time.Time {
 type exchange struct {
 	added   map[string]*alert.Shared // by key, for the retained alerts; the ledger may have dropped this node's report
 	version uint64                   // of the reports that were inherited
-	alive   []string                 // the nodes that ran then
+	alive   map[string]time.Time     // the nodes that ran then; see [Manager.running]
 }
 
 // endsWithNode reports whether an alert is about the disk or the configuration of the node that raised it.
@@ -124,15 +125,24 @@ func (am *Manager) handOver(changed []alert.Record, removed []string) {
 	}
 }
 
-// inherit lists the alerts of the nodes that do not run. This node takes back its own if it has lost its state.
+// running returns the other nodes that run, with the time since which each has its state. That is zero if it is not known.
+func (am *Manager) running() map[string]time.Time {
+	alive, _ := am.hub.Nodes()
+	out := make(map[string]time.Time, len(alive))
+	for _, node := range alive[1:] {
+		out[node] = am.hooks.StateSince(node)
+	}
+	return out
+}
+
+// inherit lists the alerts of the machines that do not run. This node takes back its own if it has lost its state.
 func (am *Manager) inherit() {
 	version := am.reports.Version()
 	if version == 0 {
 		return
 	}
-	alive, _ := am.hub.Nodes()
-	slices.Sort(alive)
-	if version == am.exchanged.version && slices.Equal(alive, am.exchanged.alive) {
+	alive := am.running()
+	if version == am.exchanged.version && maps.EqualFunc(alive, am.exchanged.alive, time.Time.Equal) {
 		return
 	}
 	am.exchanged.version, am.exchanged.alive = version, alive
@@ -140,7 +150,8 @@ func (am *Manager) inherit() {
 	byKey := map[string]map[string]*alert.Shared{}
 	for key, rs := range am.reports.All() {
 		for node, r := range rs {
-			_, runs := slices.BinarySearch(alive, node)
+			since := alive[node]
+			runs := node == am.cfg.Node || !since.IsZero() && !r.At.Before(since)
 			switch {
 			case r.State == nil:
 			case node == am.cfg.Node && r.At.Before(am.created):

@@ -60,7 +60,8 @@ type Manager struct {
 // Hooks are the calls into components that import this package.
 type Hooks struct {
 	ApplyJudged desired.ApplyJudged
-	Sinks       []alert.Sink // receive every alert, in addition to delivery
+	Sinks       []alert.Sink                // receive every alert, in addition to delivery
+	StateSince  func(node string) time.Time // when a member began with an empty state, by its own clock; zero if not known
 }
 
 // New creates the Manager. Call Connect before using it.

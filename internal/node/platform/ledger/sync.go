@@ -26,7 +26,8 @@ type pullResponse struct {
 	Next    uint // the first bucket that the response does not cover
 }
 
-// Pull merges the copy of another node.
+// Pull merges the copy of another node. Each request has a deadline, because a member drops its responses to a node that it
+// has not admitted yet.
 func (l *Ledger) Pull(ctx context.Context, node string) error {
 	for next := uint(0); next < buckets; {
 		l.mu.Lock()
@@ -34,7 +35,9 @@ func (l *Ledger) Pull(ctx context.Context, node string) error {
 		q := pullRequest{Sums: l.sums, From: next}
 		l.mu.Unlock()
 
-		r, err := l.pull.Ask(ctx, node, q)
+		askCtx, cancel := context.WithTimeout(ctx, fanout.Deadline)
+		r, err := l.pull.Ask(askCtx, node, q)
+		cancel()
 		if err != nil {
 			return err
 		}

@@ -127,8 +127,11 @@ func (c *Member) routineHandover(ctx context.Context) error {
 func (c *Member) syncWith(ctx context.Context, node string) error {
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
-	if err := c.ledger.Pull(ctx, node); err != nil { // as with an earlier release, which has the rest
-		c.log.Debug("ledger not synchronized", "node", node, "err", err)
+	if err := c.ledger.Pull(ctx, node); err != nil {
+		if errors.Is(rpc.AsMissing(node, err).Cause, context.DeadlineExceeded) {
+			return err // the node may not have admitted this one yet, and the next request would wait as well
+		}
+		c.log.Debug("ledger not synchronized", "node", node, "err", err) // as with an earlier release, which has the rest
 	}
 	if _, err := c.pullEdges(ctx, node, false); err != nil {
 		return err

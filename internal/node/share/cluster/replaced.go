@@ -104,6 +104,16 @@ func (c *Member) WasReplaced(node string) bool {
 	return d != nil && c.now().Sub(d.replaced) < doubtLife
 }
 
+// StateSince returns when a member began with an empty state, by its own clock. A restart does not change it. It is zero
+// until that state has arrived.
+func (c *Member) StateSince(node string) time.Time {
+	epoch := c.State.Version(node, gossip.Endpoints).Epoch
+	if epoch == 0 {
+		return time.Time{}
+	}
+	return time.UnixMilli(int64(epoch))
+}
+
 // onAlarm handles misbehavior that package gossip reports. In Kubernetes, another key waits for [Member.routineReplaced].
 func (c *Member) onAlarm(a gossip.Alarm) {
 	// Other members announce the predecessor of a new machine until they miss it. They decide which key is right.

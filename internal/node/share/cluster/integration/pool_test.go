@@ -44,6 +44,7 @@ type machine struct {
 	number  int
 	addr    netip.Addr
 	podAddr netip.Addr
+	dir     string // its disk; empty until the first start
 	stop    func()
 }
 
@@ -103,7 +104,10 @@ func (p *pool) join(m *machine) *machine {
 
 // start starts the daemon of a machine.
 func (p *pool) start(m *machine, advertised netip.Addr) {
-	dir := p.t.TempDir()
+	if m.dir == "" {
+		m.dir = p.t.TempDir()
+	}
+	dir := m.dir
 	m.Node = nodetest.Open(p.t, dir, time.Now, func(cfg *config.Config) {
 		cfg.Node = m.name
 		cfg.Socket = filepath.Join(dir, "api.sock")

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/bulkhead-firewall/bulkhead/alert"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/fanout"
 )
 
@@ -154,6 +155,38 @@ func TestAlertEndsWithItsNode(t *testing.T) {
 		})
 		p.join(p.reimage(reimaged))
 		p.await("no alert is open", 15*time.Second, func(o *machine) bool { return len(o.openAlerts()) == 0 })
+	})
+}
+
+// A new machine can know the members before they admit it. They do not respond to its first requests then.
+func TestAlertOutlastsItsMachine(t *testing.T) {
+	simulate(t, func(p *pool) {
+		lists := func(o *machine) bool { return len(o.Alerting.OfKind(alert.Tamper)) == 1 }
+		m := p.join(p.next())
+		m.Alerts.Send(alert.Tampering{Time: time.Now(), What: "a route was added"}.Alert(m.name))
+		p.await("the alert is listed", 10*time.Second, lists)
+		time.Sleep(2 * time.Minute) // its news are withdrawn
+		p.fail(m)
+		p.join(m)
+
+		p.fail(m)
+		p.deletePod(m)
+		p.deleteNode(m)
+		time.Sleep(2 * time.Second)
+		next := p.next()
+		next.name, next.addr = m.name, m.addr
+		p.start(next, next.addr)
+
+		for i := range 4 * 50 {
+			if i == 4*4 {
+				p.putNode(next, "", "")
+			}
+			p.await("the alert stays listed", 0, lists)
+			time.Sleep(250 * time.Millisecond)
+		}
+		if !lists(next) {
+			t.Error("the new machine has not taken over the alert")
+		}
 	})
 }
 
