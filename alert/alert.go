@@ -138,7 +138,7 @@ type Details struct {
 	LastLetThrough  time.Time `json:"lastLetThrough,omitzero"`  // time of the last such event; verdict applies only to those
 
 	Cause     string     `json:"cause,omitempty"`     // denied: the change of policies or modes that cut these connections
-	Episode   string     `json:"episode,omitempty"`   // the connection that began it, after earlier alerts of the client had gone quiet; emergency, invalid-config, daemon-down: the occurrence of that state
+	Episode   string     `json:"episode,omitempty"`   // the event that began it, after earlier alerts of the client had ended; emergency, invalid-config, daemon-down: the occurrence of that state
 	Scan      string     `json:"scan,omitempty"`      // ID of the possible scan that it is part of; set if it began with a port where nothing listens
 	Sweep     bool       `json:"sweep,omitempty"`     // port-scan: many of the ports listen, and policy denies them
 	Changes   []string   `json:"changes,omitempty"`   // the changes of its network or programs that can be allowed for the service

@@ -1,6 +1,8 @@
 package alert
 
 import (
+	"iter"
+	"maps"
 	"slices"
 	"time"
 
@@ -16,9 +18,12 @@ import (
 // connections of one rollout in one episode.
 const episodeGap = 15 * time.Minute
 
-// episodeLocked returns the name of the episode that an alert about a connection belongs to. It returns "" for the first
-// episode of a client, which has no name, and for alerts that are not divided into episodes.
+// episodeLocked returns the name of the episode that an alert belongs to. It returns "" for the first episode of a client,
+// which has no name, and for alerts that are not divided into episodes.
 func (f *Folder) episodeLocked(a *Alert, now time.Time) string {
+	if a.isFinding() {
+		return f.findingEpisodeLocked(a, now)
+	}
 	if !a.allowable() || a.isOutage() {
 		return ""
 	}
@@ -32,12 +37,11 @@ func (f *Folder) episodeLocked(a *Alert, now time.Time) string {
 			latest = o
 		}
 	}
-	if latest == nil {
-		return ""
-	}
-	growing := a.Last.Sub(latest.lastGrowth()) < episodeGap && !latest.settled()
+	growing := latest != nil && a.Last.Sub(latest.lastGrowth()) < episodeGap && !latest.settled()
 	switch {
-	case growing || latest.Details.Muted.After(now):
+	case latest == nil && !f.isDealtWithLocked(idOf(actor(a)), now): // the client's alerts of other kinds have that ID
+		return ""
+	case growing || latest != nil && latest.Details.Muted.After(now):
 		return latest.Details.Episode
 	case e.Clients != "":
 		return e.subject(serverName(e)) + " " + clientSubject(e.Clients.List()[0])
@@ -45,19 +49,68 @@ func (f *Folder) episodeLocked(a *Alert, now time.Time) string {
 	return e.subject(serverName(e))
 }
 
-// connectionAlertsLocked returns the alerts of all nodes about the connections of a client, except for outages.
-func (f *Folder) connectionAlertsLocked(client string) (out []*Alert) {
-	add := func(o *Alert) {
-		if o.allowable() && !o.isOutage() && actor(o) == client {
-			out = append(out, o)
+// isFinding reports whether the alert is of a kind that has one alert for each cause, and that "bulkhead allow ID" accepts.
+// Its episode decides only its ID, and is no part of its key.
+func (a *Alert) isFinding() bool { return a.Kind == Tamper || a.Kind == DeniedLookup }
+
+// findingEpisodeLocked is like episodeLocked for a finding. An episode is named after the key of its first one.
+func (f *Folder) findingEpisodeLocked(a *Alert, now time.Time) string {
+	key := keyOf(a)
+	if r := f.entries[key]; r != nil {
+		return r.Alert.Details.Episode
+	}
+	if nodes := f.remote[key]; len(nodes) > 0 {
+		return nodes[slices.Min(slices.Collect(maps.Keys(nodes)))].Alert.Details.Episode
+	}
+	if !f.isDealtWithLocked(idOf(actor(a)), now) {
+		return ""
+	}
+
+	var open []string
+	for o := range f.allLocked() {
+		if o.isFinding() && o.Details.Episode != "" && actor(o) == actor(a) && !o.dealtWith(now) {
+			open = append(open, o.Details.Episode)
 		}
 	}
-	for _, r := range f.entries {
-		add(&r.Alert)
+	if len(open) == 0 {
+		return key
 	}
-	for _, nodes := range f.remote {
-		for _, remote := range nodes {
-			add(&remote.Alert)
+	return slices.Min(open)
+}
+
+// isDealtWithLocked reports whether an alert with an ID is acknowledged or muted, so that a new one needs another ID.
+func (f *Folder) isDealtWithLocked(id string, now time.Time) bool {
+	for o := range f.allLocked() {
+		if o.ID == id && o.dealtWith(now) {
+			return true
+		}
+	}
+	return false
+}
+
+// allLocked yields the alerts of all nodes.
+func (f *Folder) allLocked() iter.Seq[*Alert] {
+	return func(yield func(*Alert) bool) {
+		for _, r := range f.entries {
+			if !yield(&r.Alert) {
+				return
+			}
+		}
+		for _, nodes := range f.remote {
+			for _, remote := range nodes {
+				if !yield(&remote.Alert) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// connectionAlertsLocked returns the alerts of all nodes about the connections of a client, except for outages.
+func (f *Folder) connectionAlertsLocked(client string) (out []*Alert) {
+	for o := range f.allLocked() {
+		if o.allowable() && !o.isOutage() && actor(o) == client {
+			out = append(out, o)
 		}
 	}
 	// If nodes have put a connection into different episodes, its events go to the earliest one.
@@ -92,9 +145,15 @@ func (a *Alert) settled() bool {
 	edges := a.Details.Edges
 	anyDenied := slices.ContainsFunc(edges, func(e Edge) bool { return e.Passed.IsZero() })
 	allowed := len(edges) > 0 && !anyDenied
-	acknowledged := !a.Details.Acked.IsZero() && !a.Time.After(a.Details.Acked)
-	return allowed || acknowledged
+	return allowed || a.acknowledged()
 }
+
+// acknowledged reports whether the alert was acknowledged, and not sent again since.
+func (a *Alert) acknowledged() bool {
+	return !a.Details.Acked.IsZero() && !a.Time.After(a.Details.Acked)
+}
+
+func (a *Alert) dealtWith(now time.Time) bool { return a.acknowledged() || a.Details.Muted.After(now) }
 
 // inEpisode returns a copy of the alert that belongs to an episode.
 func (a Alert) inEpisode(episode string) Alert {

@@ -1,6 +1,7 @@
 package alert
 
 import (
+	"fmt"
 	"net/netip"
 	"slices"
 	"strings"
@@ -90,4 +91,52 @@ func TestOutsideClientsAreNamed(t *testing.T) {
 		d.deny(client(3+n), 80)
 	}
 	expect("31 or more outside hosts (", "from:198.51.100.2")
+}
+
+// TestIDIsNotReused verifies that the alerts of a client share an ID only until one of them is acknowledged or muted,
+// whatever their kinds.
+func TestIDIsNotReused(t *testing.T) {
+	web := Party{Service: "shop/web"}
+	w := &identity.Workload{Namespace: "shop", Name: "web-1", Service: identity.Service{Namespace: "shop", Name: "web"}}
+	kinds := map[Kind]func(d *denials, n uint16){
+		DeniedBy: func(d *denials, n uint16) { d.deny(web, n) },
+		Tamper: func(d *denials, n uint16) {
+			d.Add(Tampering{Time: d.now, Workload: w, What: fmt.Sprint("change ", n), Changes: []string{"route"}}.Alert("a"), 0)
+		},
+		DeniedLookup: func(d *denials, n uint16) {
+			d.Add(Lookup{Time: d.now, Workload: w, Name: fmt.Sprintf("n%d.example", n)}.Alert("a"), 0)
+		},
+	}
+	id := idOf(web.Service)
+	for name, mark := range map[string]func(*denials){
+		"open":         func(*denials) {},
+		"acknowledged": func(d *denials) { d.Ack(id) },
+		"muted":        func(d *denials) { d.Mute(id, d.now.Add(time.Hour)) },
+	} {
+		for first, raiseFirst := range kinds {
+			for second, raiseSecond := range kinds {
+				if first == DeniedBy && second == DeniedBy {
+					continue // see TestNewCallAfterQuietIsNewAlert
+				}
+				d := newDenials()
+				raiseFirst(d, 1)
+				mark(d)
+				d.now = d.now.Add(time.Minute)
+				for _, n := range []uint16{2, 2, 3} {
+					raiseSecond(d, n)
+				}
+
+				list := d.List()
+				later := list[len(list)-1].ID
+				if list[0].ID != id || (later == id) != (name == "open") || len(list) > 3 {
+					t.Fatalf("%s after %s, %s: %+v", second, first, name, list)
+				}
+				for _, a := range list[1:] {
+					if a.ID != later || a.Kind != DeniedLookup && !strings.Contains(a.Advice, "bulkhead allow "+later) {
+						t.Errorf("%s after %s, %s: ID %s and advice %q, want the ID %s", second, first, name, a.ID, a.Advice, later)
+					}
+				}
+			}
+		}
+	}
 }

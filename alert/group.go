@@ -48,7 +48,7 @@ func keyOf(a *Alert) string {
 		parts = append(parts, a.Breaks)
 	case a.Kind == Bound:
 		parts = append(parts, a.Server.Workload)
-	case a.Details != nil && a.Details.Episode != "":
+	case a.Details != nil && a.Details.Episode != "" && !a.isFinding():
 		parts = append(parts, a.Details.Episode)
 	default:
 		parts = append(parts, cmp.Or(a.foldKey, a.Reason))
