@@ -52,6 +52,7 @@ func (n *Node) connectFlows(e env.Env) {
 		Declared:  n.Attach.References,
 		LearnOpen: n.Attach.LearnOpen,
 		Counted:   n.Shadows.Count,
+		LookedUp:  n.Shadows.CountLookup,
 		Report:    n.Alerting.Report,
 		Storing:   n.Alerting.StoreAlerts,
 		Decided:   n.Alerting.AckDecided,

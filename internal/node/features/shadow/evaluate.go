@@ -190,6 +190,32 @@ func (tr *Tracker) evaluateShadows(o *observe.Observation) {
 	}
 }
 
+// CountLookup counts a DNS lookup as a denial of the shadows that restrict the lookups of its workload, if only they deny it.
+func (tr *Tracker) CountLookup(w *identity.Workload, name string) {
+	rules := tr.stateAt(tr.index.View()).LookupsOf(w)
+	allows := func(r policy.LookupRules) bool {
+		r.Suspended = "" // a trial ends by itself
+		allowed, _ := r.Decide(name)
+		return allowed
+	}
+	if !allows(rules.Active) || allows(rules.Tried) {
+		return
+	}
+	for _, p := range rules.Tried.Policies {
+		tr.shadows.addLookup(store.PolicyRef{Key: p.Key(), Shadow: true})
+	}
+}
+
+// addLookup counts a denied lookup if the shadow exists. The names are in the records of lookups, so it adds no edge.
+func (s *shadows) addLookup(ref store.PolicyRef) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if e := s.seen[ref]; e != nil {
+		e.Denied++
+		e.dirty = true
+	}
+}
+
 // countsForShadows reports whether a record stands for connections at one end, as seen in the workload's namespace.
 func countsForShadows(r *flow.Record) bool {
 	if r.Sensor != flow.InNamespace || r.Direction == 0 {

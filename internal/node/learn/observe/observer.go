@@ -83,6 +83,8 @@ type Hooks struct {
 	Detectors []Detector
 	// Counted receives each record that counts in the graph.
 	Counted func(Observation)
+	// LookedUp receives each DNS lookup that a policy or a shadow denies.
+	LookedUp func(w *identity.Workload, name string)
 	// Report receives each new or denied connection as a candidate for an alert.
 	Report func(c alert.Case, conn policy.Connection)
 	// Storing, if set, is called before edges are stored, and stores the alerts so far. After a crash, a stored edge

@@ -87,4 +87,5 @@ func (ob *Observer) HandleLookup(l dnslookups.Denied) {
 	}
 	ob.hooks.History.AddLookup(row, w)
 	ob.flows.Add(row)
+	ob.hooks.LookedUp(w, l.Name)
 }

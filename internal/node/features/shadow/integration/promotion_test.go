@@ -6,9 +6,11 @@ import (
 	"testing"
 	"time"
 
+	"github.com/bulkhead-firewall/bulkhead/alert"
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/dataplane/lookups"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/nodetest"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/store"
 	"github.com/bulkhead-firewall/bulkhead/policy"
@@ -38,5 +40,32 @@ func TestRefusedEdgeDoesNotBlockPromotion(t *testing.T) {
 		if err != nil || strings.Contains(strings.Join(missing, "; "), "it would deny shop/web") == refused {
 			t.Errorf("refused %t: missing %q, %v", refused, missing, err)
 		}
+	}
+}
+
+func TestShadowCountsDeniedLookups(t *testing.T) {
+	now := time.Now()
+	n := nodetest.New(t, t.TempDir(), &now)
+	for i, names := range []string{"[a.example, b.example]", "[a.example]"} {
+		text := "{apiVersion: bulkhead.dev/v1alpha1, kind: Policy, metadata: {name: web, namespace: shop},\n" +
+			" spec: {podSelector: {matchLabels: {app: web}}, lookups: {names: " + names + "}}}"
+		if _, err := n.Query.Apply(t.Context(), api.ApplyRequest{Shadow: i == 1, Files: []api.File{{Name: "web.yaml", Data: text}}}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if _, err := n.Query.Apply(t.Context(), api.ApplyRequest{Mode: "enforce", Services: []string{"shop/web"}}); err != nil {
+		t.Fatal(err)
+	}
+	for _, name := range []string{"b.example", "b.example", "already-denied.example"} {
+		n.Observer.HandleLookup(lookups.Denied{Lookup: alert.Lookup{Workload: n.Index.View().Workload("web-1"), Name: name}, Queried: now})
+	}
+
+	counts, err := n.Shadows.Collect(t.Context(), api.AllNodes)
+	if err != nil {
+		t.Fatal(err)
+	}
+	ref := store.PolicyRef{Key: policy.Key{Kind: policy.KindPolicy, Namespace: "shop", Name: "web"}, Shadow: true}
+	if _, denied, _ := counts.Totals(ref); denied != 2 {
+		t.Errorf("the shadow would deny %d, want 2", denied)
 	}
 }
