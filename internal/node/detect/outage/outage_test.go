@@ -168,3 +168,17 @@ func TestStartsUnderTheSwitch(t *testing.T) {
 		}
 	}
 }
+
+func TestSwitchWithoutDaemonKeepsItsTime(t *testing.T) {
+	socket := filepath.Join(t.TempDir(), "api.sock")
+	n := nodetest.Open(t, t.TempDir(), time.Now, func(cfg *config.Config) { cfg.Socket = socket })
+	on := time.Now().Add(-time.Hour)
+	if err := downtime.Files(socket).PutRequest(downtime.Request{On: &downtime.Order{Time: on, Who: "alice"}}); err != nil {
+		t.Fatal(err)
+	}
+	n.Outage.Open()
+	n.Outage.ApplySwitch(t.Context())
+	if e := n.Desired.EmergencyRow(); e == nil || !e.Since.Equal(on) || e.Who != "alice" {
+		t.Errorf("got %+v, want the switch of alice at %v", e, on)
+	}
+}

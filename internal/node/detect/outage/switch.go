@@ -72,6 +72,8 @@ func (m *Monitor) applyOrder(ctx context.Context, o *downtime.Order, r api.Apply
 		err = errors.New("it has no signature (cluster.unsigned: refuse)")
 	case settings.Clustered:
 		err = m.hooks.Publish(desired.SwitchRecord(settings.Node, o.Time, sw))
+	case sw != nil:
+		err = m.desired.SwitchOnSince(ctx, r, o.Time)
 	default:
 		_, _, err = m.desired.Apply(ctx, r, func(*desired.Plan) error { return nil })
 	}

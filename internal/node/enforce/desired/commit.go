@@ -38,7 +38,7 @@ func (st *State) Update(ctx context.Context, cause string, edit func(*Plan) erro
 // were sent to the cluster.
 func (st *State) Apply(ctx context.Context, r api.ApplyRequest, check func(*Plan) error) (api.ApplyResult, []gossip.Record, error) {
 	if IsSwitch(r) {
-		return st.switchOn(ctx, r)
+		return st.switchOn(ctx, r, st.now())
 	}
 	st.change.Lock()
 	defer st.change.Unlock()
@@ -137,7 +137,7 @@ func (st *State) commitAndApply(ctx context.Context, p *Plan) (synced int, err e
 
 // numberGeneration assigns the next generation to a plan that changes something.
 func (st *State) numberGeneration(ctx context.Context, p *Plan) {
-	st.stampSwitch(ctx, p)
+	stampSwitch(ctx, p, st.now())
 	if g := p.Change.Generation; g != nil {
 		st.assignNumber(p, g)
 		g.Who = p.who

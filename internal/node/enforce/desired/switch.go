@@ -36,9 +36,15 @@ func IsSwitch(r api.ApplyRequest) bool {
 	return learnAll && nothingElse
 }
 
+// SwitchOnSince is like [State.Apply] for a request that [IsSwitch], and that was made while no daemon ran.
+func (st *State) SwitchOnSince(ctx context.Context, r api.ApplyRequest, since time.Time) error {
+	_, _, err := st.switchOn(ctx, r, since)
+	return err
+}
+
 // switchOn turns the emergency switch on.
-func (st *State) switchOn(ctx context.Context, r api.ApplyRequest) (api.ApplyResult, []gossip.Record, error) {
-	p, err := st.publishSwitch(ctx, r)
+func (st *State) switchOn(ctx context.Context, r api.ApplyRequest, since time.Time) (api.ApplyResult, []gossip.Record, error) {
+	p, err := st.publishSwitch(ctx, r, since)
 	if err != nil {
 		return api.ApplyResult{}, nil, err
 	}
@@ -53,14 +59,14 @@ func (st *State) switchOn(ctx context.Context, r api.ApplyRequest) (api.ApplyRes
 }
 
 // publishSwitch makes the switch current and sends it to the cluster.
-func (st *State) publishSwitch(ctx context.Context, r api.ApplyRequest) (*Plan, error) {
+func (st *State) publishSwitch(ctx context.Context, r api.ApplyRequest, since time.Time) (*Plan, error) {
 	st.publishing.Lock()
 	defer st.publishing.Unlock()
 	p, err := st.planRequest(r, *st.PlanOptions())
 	if err != nil {
 		return nil, err
 	}
-	st.stampSwitch(ctx, p)
+	stampSwitch(ctx, p, since)
 	p.Planned = time.Now()
 	p.Stored = time.Now()
 	if p.Records, err = st.draft(p); err != nil {
@@ -73,14 +79,14 @@ func (st *State) publishSwitch(ctx context.Context, r api.ApplyRequest) (*Plan, 
 }
 
 // stampSwitch records the time and the author in a plan that turns the switch on.
-func (st *State) stampSwitch(ctx context.Context, p *Plan) {
+func stampSwitch(ctx context.Context, p *Plan, since time.Time) {
 	sw := p.Modes.Switch
 	if sw == nil || !sw.Since.IsZero() {
 		return
 	}
 	var g store.Generation
 	auditing.SetAuthor(ctx, &g)
-	sw.Since = st.now().Round(0) // the plan owns sw
+	sw.Since = since.Round(0) // the plan owns sw
 	sw.Who = g.Who
 	if sw.Same(p.ModesBefore.Switch) {
 		sw.Since = sw.Since.Add(time.Nanosecond) // otherwise it would count as the previous switch
