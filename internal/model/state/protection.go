@@ -20,6 +20,7 @@ type Rules struct {
 	Superseded bool   `json:",omitempty"` // the node has received other policies, and is about to apply them
 
 	AwaitsLabels bool `json:",omitempty"` // it is isolated only because it is unidentified, and Quarantine says so
+	NoResponse   bool `json:",omitempty"` // it is isolated, and no response of its node asks for that
 }
 
 // Quarantined reports whether they are the rules of a quarantine that a user or a response has set.

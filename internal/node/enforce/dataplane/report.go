@@ -34,6 +34,7 @@ func (dp *Manager) ActiveRules() state.Report {
 		if active.isolated {
 			rules.Quarantine = state.QuarantineReason(active.policies)
 			rules.AwaitsLabels = active.policies == now.Unidentified[w.id]
+			rules.NoResponse = now.Quarantines[w.id] == nil
 		}
 		out.Workloads[state.RulesKey(indexed)] = rules
 	}

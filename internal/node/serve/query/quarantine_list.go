@@ -4,16 +4,21 @@ import (
 	"context"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/routine"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 )
 
+// settleWait limits how long the list waits for the rules of a quarantine that is ending.
+const settleWait = 2 * time.Second
+
 // Quarantines lists the quarantines of users and of all nodes' responses, with the state of their workloads.
 func (q *Service) Quarantines(ctx context.Context) (api.Quarantines, error) {
-	table, missing := q.Protection.All(ctx)
+	table, missing := q.settledProtection(ctx)
 	s := table.State
 	out := api.Quarantines{Quarantines: []api.Quarantine{}, Missing: missing}
 	row := func(w *identity.Workload) api.QuarantinedWorkload {
@@ -31,13 +36,33 @@ func (q *Service) Quarantines(ctx context.Context) (api.Quarantines, error) {
 	}
 	for _, w := range s.View.Workloads {
 		if _, rules := table.ReportOf(w); rules.Quarantined() && !s.Ordered.Covers(w) {
-			out.Quarantines = append(out.Quarantines, api.Quarantine{
+			item := api.Quarantine{
 				Kind: api.QuarantineOfWorkload, Name: state.RulesKey(w), Source: state.QuarantineByResponse,
-				Reason: rules.Quarantine, Workloads: []api.QuarantinedWorkload{row(w)},
-			})
+				Workloads: []api.QuarantinedWorkload{row(w)},
+			}
+			if !rules.NoResponse {
+				item.Reason = rules.Quarantine
+			}
+			out.Quarantines = append(out.Quarantines, item)
 		}
 	}
 	return out, nil
+}
+
+// settledProtection returns the protection of all workloads, once none has the rules of a quarantine that neither an order
+// nor a response asks for. A workload that stays cut off for longer must be listed.
+func (q *Service) settledProtection(ctx context.Context) (*state.Table, []api.MissingNode) {
+	deadline := time.Now().Add(settleWait)
+	for pause := quarantinePoll; ; pause *= 2 {
+		table, missing := q.Protection.All(ctx)
+		isEnding := func(w *identity.Workload) bool {
+			_, rules := table.ReportOf(w)
+			return rules.Quarantined() && rules.NoResponse && !table.State.Ordered.Covers(w)
+		}
+		if !slices.ContainsFunc(table.State.View.Workloads, isEnding) || time.Now().After(deadline) || !routine.Sleep(ctx, pause) {
+			return table, missing
+		}
+	}
 }
 
 func quarantinedRow(view *identity.View, w *identity.Workload, problem string) api.QuarantinedWorkload {
