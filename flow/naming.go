@@ -17,7 +17,8 @@ const identityDelay = 30 * time.Second
 type Naming struct {
 	View *identity.View
 	// History must be set if the result replaces the stored edge. Such a replacement cannot be undone, so setting History
-	// makes renaming cautious: only allowed edges are renamed, and only to the workload that had the address at the time.
+	// makes renaming cautious: an address is renamed only to the workload that had it at the time, and if the edge was
+	// never allowed, only if that is certain.
 	// If History is nil, an address may also be renamed to a node or the API server.
 	History *identity.Index
 	Heirs   func() Heirs // if nil, the service names of earlier versions are kept
@@ -30,7 +31,7 @@ func (n Naming) Of(e *Edge) []Edge {
 		return n.All(e.Rename(n.Heirs()))
 	}
 	if n.History != nil && e.Count() == 0 {
-		return nil
+		return n.ofDenied(e)
 	}
 	to := *e
 	to.Client = n.end(e.Client, e)
@@ -46,6 +47,43 @@ func (n Naming) Of(e *Edge) []Edge {
 		return []Edge{to}
 	}
 	return out
+}
+
+// ofDenied is Of for a stored edge that was never allowed. A decision about an address must not pass to a service.
+func (n Naming) ofDenied(e *Edge) []Edge {
+	if !e.Decision.At.IsZero() || e.Denied()+e.WouldDeny() == 0 {
+		return nil
+	}
+	client, server := n.certainEnd(e.Client, e), n.certainEnd(e.Server, e)
+	if client == e.Client && server == e.Server {
+		return nil
+	}
+	to := *e
+	to.Client, to.Server = client, server
+	return []Edge{to}
+}
+
+// certainEnd replaces an address by the workload that had started before an edge was first used, and was the only owner
+// of the address until its last use.
+func (n Naming) certainEnd(end End, e *Edge) End {
+	if end.Kind != identity.World || !end.Addr.IsValid() {
+		return end
+	}
+	first := n.History.NameWithin(end.Addr, e.First, e.First.Add(identityDelay))
+	isSame := func(p identity.Peer) bool {
+		return p.Workload != nil && p.Workload.Namespace == first.Workload.Namespace && p.Workload.Name == first.Workload.Name
+	}
+	if first.Workload == nil || !isSame(n.History.NameWithin(end.Addr, e.Last, e.Last.Add(identityDelay))) {
+		return end
+	}
+
+	// The first report may be that of another node, which lacks the start time. Kubernetes then reports it later.
+	for _, p := range []identity.Peer{first, n.History.Name(end.Addr, e.First.Add(identityDelay))} {
+		if isSame(p) && !p.Workload.Since.IsZero() && !p.Workload.Since.After(e.First) {
+			return EndOf(p)
+		}
+	}
+	return end
 }
 
 // All applies Of to each edge. It copies the list only if an edge changes.

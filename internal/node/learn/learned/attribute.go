@@ -37,7 +37,9 @@ func (s *Store) attributeLocal() {
 		return
 	}
 	for i := range moved {
-		s.Learn(flow.Sighting{Key: moved[i].Key}, moved[i].First)
+		if moved[i].Count() > 0 { // a denied call belongs in no baseline
+			s.Learn(flow.Sighting{Key: moved[i].Key}, moved[i].First)
+		}
 	}
 	s.Graph.Restore(moved)
 	s.Graph.Redo(moved, nil)

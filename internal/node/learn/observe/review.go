@@ -28,6 +28,7 @@ type review struct {
 	mu       sync.Mutex
 	ready    bool   // a review has run since the daemon started, so later results are new
 	seen     uint64 // see [flow.Graph.News]
+	named    uint64 // the generation of the view that the local edges were last named with
 	remote   string // the versions of the other nodes' edges
 	policies *desired.Policies
 	probes   []flow.Probe
@@ -70,6 +71,13 @@ func (ob *Observer) ReviewNow() {
 func (ob *Observer) reviewLocked() {
 	rv := &ob.review
 	ob.hooks.Cluster.RemoteEdges() // called only because it refreshes RemoteEdgesVersion
+
+	// The owner of a recorded address may have become known.
+	if generation := ob.index.View().Generation; generation != rv.named {
+		rv.named = generation
+		ob.Refresh()
+	}
+
 	seen := ob.Graph.News()
 	remote := fmt.Sprint(ob.hooks.Cluster.RemoteEdgesVersion(), ob.ArchiveVersion())
 	policies := ob.desired.Snapshot().Policies
