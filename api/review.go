@@ -46,6 +46,8 @@ type HeldEdge struct {
 	// Futile is set for a denial that no rule would turn into a connection: nothing listens on the port, or the
 	// address belonged to a pod that has ended.
 	Futile bool `json:"futile,omitempty"`
+	// UnknownPod is set if one end is the address of a pod that was not identified. It can be denied, but not allowed.
+	UnknownPod bool `json:"unknownPod,omitempty"`
 	// Drafted is set if files that are not applied yet reverse the decision.
 	Drafted bool `json:"drafted,omitempty"`
 	// Pool is set if one decision covers a range of ports, from which the server picks one for each transfer.

@@ -47,7 +47,7 @@ func (r *run) printDenials() {
 func (r *run) printAcceptAll(shown []rollout.Denial) {
 	var commands []string
 	for _, d := range shown {
-		if d.State == rollout.StateHeld && d.Waiver != "" && d.Rule == "" && d.Sweep == "" {
+		if d.State == rollout.StateHeld && d.Waiver != "" && d.Rule == "" && d.Sweep == "" && !d.UnknownPod {
 			commands = append(commands, rollout.AllowCommand(d.HeldEdge, r.Facts.Words.Name).Out(r.Opts.Out).String())
 		}
 	}

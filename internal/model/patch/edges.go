@@ -27,6 +27,12 @@ func (b *Builder) Accept(service string, edges []flow.Edge) {
 		}
 
 		for _, c := range calls {
+			_, fromPod := b.podAddress(c.Client.String())
+			if _, toPod := b.podAddress(c.Server.String()); fromPod || toPod {
+				b.Notef("%s gets no rule, which would apply to later owners of the address", c)
+				continue
+			}
+
 			c.Reason = reasons.Reason{Basis: api.BasisAccepted}
 			if c.Server.String() != service {
 				c.Only = []policy.Direction{policy.Egress}

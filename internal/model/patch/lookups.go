@@ -8,11 +8,17 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/effect"
+	"github.com/bulkhead-firewall/bulkhead/internal/rules/permit"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 )
 
 // DecideNamed allows or denies a call or a lookup that a user has named, as the request says.
 func (b *Builder) DecideNamed(named api.Call) error {
+	// A call that was recorded under the address of a pod is that pod's, and not that of the present owner.
+	if c, found := b.byPodAddress(named); found && len(decidedEdges(b.source.Edges, []permit.Call{c})) > 0 {
+		b.DecideUnknownPod(named)
+		return nil
+	}
 	if named.Protocol != api.ProtocolLookup {
 		calls, err := b.resolve(named)
 		if err == nil {

@@ -95,7 +95,8 @@ func (f *Facts) lookupDenial(l api.DeniedLookup, o *Options) Denial {
 // IsLookup reports whether the denial is that of a DNS lookup, which has no counts and no decision in the review.
 func (d Denial) IsLookup() bool { return d.Protocol == api.ProtocolLookup }
 
-// decisions returns the commands that allow and refuse a connection. No command overrides a Deny rule.
+// decisions returns the commands that allow and refuse a connection. No command overrides a Deny rule, or allows the
+// address of a pod.
 func (f *Facts) decisions(e api.HeldEdge, o *Options) []string {
 	// Denying one port refuses its whole pool. Denying the range would also deny other calls within it.
 	allow, deny := AllowCommand(e, f.Words.Name).Out(o.Out), command.Deny(f.Call(e.Edge)).Out(o.Out)
@@ -106,7 +107,7 @@ func (f *Facts) decisions(e api.HeldEdge, o *Options) []string {
 	switch {
 	case f.Team:
 		return teamDecision(e, o)
-	case e.Rule != "" || e.State == StateAccepted:
+	case e.Rule != "" || e.State == StateAccepted || e.UnknownPod:
 		return []string{deny.String()}
 	}
 	return []string{allow.String(), deny.String()}
@@ -174,8 +175,8 @@ func (r *Run) Askable() []api.HeldEdge {
 			out = append(out, d.HeldEdge)
 		}
 	}
-	// A review decides all outside clients of a port, so single ones are left to their commands.
-	return slices.DeleteFunc(out, func(e api.HeldEdge) bool { return len(e.Addresses) > 0 })
+	// A review decides all outside clients of a port, so single ones are left to their commands, as are unknown pods.
+	return slices.DeleteFunc(out, func(e api.HeldEdge) bool { return len(e.Addresses) > 0 || e.UnknownPod })
 }
 
 // futileNote describes the denials that are not listed.

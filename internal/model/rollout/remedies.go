@@ -73,7 +73,7 @@ func (r *Run) breakRemedies(step *Step, e api.Edge) []string {
 	e = apirow.ByName(e)
 	for _, known := range slices.Concat(f.Review.Held, f.Review.Alerted, f.Review.Denied) {
 		known = byName(known)
-		if step.Action != Narrow && SameEdge(known.Edge, e) && (known.Rule != "" || known.State == StateAccepted || f.Team) {
+		if step.Action != Narrow && SameEdge(known.Edge, e) && (known.Rule != "" || known.State == StateAccepted || known.UnknownPod || f.Team) {
 			return f.decisions(known, r.Opts)
 		}
 	}

@@ -39,6 +39,7 @@ func (ob *Observer) reviewRow(ev *Evidence, e *flow.Edge) api.HeldEdge {
 	}
 	row.DeniedBy = deniedBy(e, decision, known)
 	row.Rule = denyRule(decision)
+	row.UnknownPod = resolve.HasUnknownPod(ev.View, e)
 	if e.Passed() > 0 {
 		row.Waiver = string(e.Waiver)
 	}
@@ -59,6 +60,9 @@ func (ob *Observer) reviewRow(ev *Evidence, e *flow.Edge) api.HeldEdge {
 	}
 	if known && outlivedPolicy(e, decision) {
 		row.Reason = "a policy denied it when it was seen; no policy applies to it now"
+	}
+	if row.UnknownPod && !decided && row.State != "" {
+		row.Reason += "; it is not known which " + directory.WordsOf(ev.View).Pod() + " had the address, so only a service can be allowed"
 	}
 	if decided {
 		row.By = e.Decision.By

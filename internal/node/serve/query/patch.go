@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+	"time"
 
 	"k8s.io/apimachinery/pkg/util/sets"
 
@@ -185,6 +186,10 @@ func (q *Service) patchEdge(b *patch.Builder, r *api.PatchRequest, a *alert.Aler
 		b.Obstaclef("%s: %v", name, err)
 		return
 	}
+	if client := alerting.ClientOf(a, e); isUnknownPod(view, client, e.Last) || isUnknownPod(view, e.Server, e.Last) {
+		b.DecideUnknownPod(api.Call{Connection: api.Connection{Client: client, Server: e.Server, Protocol: e.Protocol.String(), Port: e.Port}})
+		return
+	}
 	named := permit.CallsOf(view, c)
 	calls := slices.Clone(named)                              // write completes them
 	if r.Deny && addressDecides(b.Writer.Result(), view, c) { // only Allow rules may have names
@@ -218,6 +223,16 @@ func (q *Service) patchEdge(b *patch.Builder, r *api.PatchRequest, a *alert.Aler
 	default:
 		b.Notef("%s: the active policies allow it already", name)
 	}
+}
+
+// isUnknownPod reports whether an end of an alert is the address of a pod, whose present owner did not run at the time.
+func isUnknownPod(view *identity.View, end string, at time.Time) bool {
+	addr, err := netip.ParseAddr(end)
+	if err != nil || !resolve.IsPodAddress(view, addr) {
+		return false
+	}
+	owner := view.Owner(addr)
+	return owner == nil || owner.Since.After(at)
 }
 
 // patchLookup decides the name in an alert about a lookup. The call that would have followed was never made, so its port
