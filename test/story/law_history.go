@@ -193,7 +193,8 @@ func (k *checker) mayHaveHappened(row recordedCall) bool {
 	}
 
 	// No matrix has a pod that has ended.
-	if row.Rule == "(the pod has ended)" && (k.wasVacant(row.ClientIP, during) || k.wasVacant(row.ServerIP, during)) {
+	noPod := row.Rule == "(the pod has ended)" || row.Rule == "(no known pod has this address)"
+	if noPod && (k.wasVacant(row.ClientIP, during) || k.wasVacant(row.ServerIP, during)) {
 		return true
 	}
 

@@ -47,6 +47,8 @@ type Call struct {
 	names    []string // by which the client resolved the server's address
 	ends     endsState
 	reply    replyKind
+
+	unknownSender bool // the packet came from the address of an ended pod
 }
 
 // Ruling is the result of evaluating policy for a call.

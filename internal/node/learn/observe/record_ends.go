@@ -13,6 +13,9 @@ import (
 // endedNote takes the place of the rule in a flow with the address of an ended pod.
 const endedNote = "(the pod has ended)"
 
+// unknownNote replaces endedNote for a packet from such an address, whose sender may be a new pod that is not known yet.
+const unknownNote = "(no known pod has this address)"
+
 // endsState is the result of naming the ends of a record. Only records of running ends count in the graph.
 type endsState uint8
 
@@ -34,7 +37,9 @@ func (ob *Observer) identify(id string, r flow.Record) Call {
 	}
 	client.InContainer = r.InContainer
 	c.Client, server = reportingEnd(c.Workload, &r, client, server)
+	unowned := c.Client.Kind == identity.World
 	c.ends = ob.endedEnds(view, &r, &c.Client, &server)
+	c.unknownSender = c.ends != running && unowned && opens(r.Event) && ob.index.LastOwner(r.Client, r.Time) != nil
 	if former, misdirected := ob.meantFor(view, &r, c.Client, server); misdirected && c.ends == running {
 		server = former
 		c.ends = retryToEnded

@@ -23,7 +23,10 @@ func (ob *Observer) recorded(e *Event) record.Call {
 	c := e.Case()
 	row := flowRow(&c)
 	side := e.Decision.Side(e.Record.Direction)
-	if e.ends != running {
+	switch {
+	case e.unknownSender:
+		row.Rule = unknownNote
+	case e.ends != running:
 		row.Rule = endedNote
 	}
 	if e.Kind == flow.Denied { // by the end that reports it

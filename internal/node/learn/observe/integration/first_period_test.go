@@ -177,3 +177,15 @@ func TestCallFromAddressOfEndedPod(t *testing.T) {
 		}
 	}
 }
+
+// TestSenderAtAddressOfEndedPod verifies that a flow does not call its sender ended, which may be a new pod.
+func TestSenderAtAddressOfEndedPod(t *testing.T) {
+	s := newScene(t)
+	s.Index.Withdraw("cart-1", identity.SourceCNI)
+	s.now = time.Now().Add(time.Second) // the index has the real clock
+	s.Observer.HandleRecord("web-1", flow.Record{Time: s.now, Event: flow.Denied, Direction: policy.Ingress, Client: netip.MustParseAddr(cart),
+		Server: netip.MustParseAddr("10.88.0.2"), Protocol: identity.TCP, Port: 80, Count: 1})
+	if rows, _ := s.Observer.Flows(api.FlowQuery{}, nil); len(rows) != 1 || rows[0].Rule != "(no known pod has this address)" {
+		t.Errorf("flows %+v, want one from no known pod", rows)
+	}
+}
