@@ -41,6 +41,18 @@ func (h *Handler) PluginDirs(ctx context.Context) chain.PluginDirs { return h.ch
 // LoadedPlugins returns the chain of the pod network as the runtime has loaded it, or nil if that is not known.
 func (h *Handler) LoadedPlugins() []string { return h.chain.Plugins() }
 
+// precedesNodeSetup reports whether a time is before the chart first chained the plugin on this node.
+func (h *Handler) precedesNodeSetup(t time.Time) bool {
+	if h.chain.ConfDir == "" {
+		return false
+	}
+	chained := install.ReadRecord(h.cfg.StateDir).Since
+	if chained.IsZero() { // the installer starts together with the daemon, and may not have finished
+		chained = h.health.StartTime()
+	}
+	return t.Before(chained)
+}
+
 // installedAt returns when Bulkhead was installed in the cluster or on this node, whichever is earlier. It is zero if
 // neither is known.
 func (h *Handler) installedAt(ctx context.Context) time.Time {

@@ -68,15 +68,25 @@ func (h *Handler) alertUnchained(cand *candidate) {
 	a := h.missingRulesAlert(cmp.Or(h.index.View().Workload(cand.ID), h.identityOf(cand))) // it may have ended
 	a.Reason = fmt.Sprintf("%s ran without rules from %s: %s; its rules are active now",
 		a.Client.Workload, cand.Since.UTC().Format(time.RFC3339), cand.row.Reason)
-	a.Advice = "find out what rewrites the CNI configuration: bulkhead-cni status; " +
+	a.Advice = h.unchainedAdvice(cand)
+	h.alerts.Send(a)
+}
+
+// unchainedAdvice returns how to keep further containers from starting without the plugin.
+func (h *Handler) unchainedAdvice(cand *candidate) string {
+	if h.precedesNodeSetup(cand.Since) {
+		return "it started on a new node before Bulkhead did; to make pods wait, set the chart value startupTaint, " +
+			"and register new nodes with that taint"
+	}
+	advice := "find out what rewrites the CNI configuration: bulkhead-cni status; " +
 		"bulkhead-cni install --watch restores the plugin automatically"
 	if cand.Source == fromPodman {
-		a.Advice = "check that Podman still calls Bulkhead: bulkhead-cni status for CNI networks, bulkhead-cni hook install for others"
+		advice = "check that Podman still calls Bulkhead: bulkhead-cni status for CNI networks, bulkhead-cni hook install for others"
 	}
 	if _, missedByNRI := h.nri.lookup(cand.ID); missedByNRI {
-		a.Advice += "; where it cannot, add bulkhead to required_plugins in the runtime's NRI settings"
+		advice += "; where it cannot, add bulkhead to required_plugins in the runtime's NRI settings"
 	}
-	h.alerts.Send(a)
+	return advice
 }
 
 // whyMissed explains why a container that started after the installation has no rules.
