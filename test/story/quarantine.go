@@ -124,7 +124,11 @@ func (k *checker) quarantineOpensNothing(t *turn, q *isolation) {
 		return
 	}
 	k.require(t, "set", q.set.code == 0, "got %s", q.set.outcome())
+	asksItself := slices.ContainsFunc(q.service.pods, func(p *pod) bool { return slices.Contains(p.addrs, p.resolver) })
 	for _, x := range sortedCalls(q.sent) {
+		if x.port == lookup && x.client == q.service.id && asksItself { // that query does not leave the container
+			continue
+		}
 		k.require(t, "cuts-"+k.kindOf(x), !q.sent[x], "%v passes in quarantine", x)
 		k.require(t, "explains-"+k.kindOf(x), q.matrix.verdicts[x].passes != yes, "%v is blocked, and explain says that it passes", x)
 	}
