@@ -53,6 +53,7 @@ func TestLife(t *testing.T) {
 	if err := build("../..", runtime.GOARCH, built); err != nil {
 		t.Fatal(err)
 	}
+	kubectl("", "delete", "clusterrole,clusterrolebinding", "bulkhead-cleanup", "--ignore-not-found") // helm uninstall keeps them
 	before, clean := traces(t), nodes(t, onNode)
 	installFromRegistry(t, built)
 	chart := load(t, built, "v0.0.1")
