@@ -92,6 +92,7 @@ func (e *exploration) save(name, text string) string {
 // TestSlowStories is like TestStories, for the platforms that need an API server or dockerd.
 func TestSlowStories(t *testing.T) {
 	roottest.Need(t)
+	apiServers.max = 3 // these stories mostly wait
 	playAll(t, fixedStories(t, true))
 }
 
