@@ -12,18 +12,16 @@ import (
 
 // register creates or updates the Node of a machine, and configures its daemon as the chart does.
 func (c *cluster) register(h *host) {
-	var addresses []object
-	for _, f := range c.w.families() {
-		addresses = append(addresses, object{"type": "InternalIP", "address": fmt.Sprintf(f.link, h.number)})
-	}
+	address := fmt.Sprintf(c.w.families()[0].link, h.number)
 	o := nodeObject(h)
 	o["status"] = object{
-		"addresses": addresses, "nodeInfo": object{"machineID": fmt.Sprintf("%032x", h.pid), "bootID": fmt.Sprint("boot-", h.pid)},
+		"addresses":  []object{{"type": "InternalIP", "address": address}},
+		"nodeInfo":   object{"machineID": fmt.Sprintf("%032x", h.pid), "bootID": fmt.Sprint("boot-", h.pid)},
 		"conditions": []object{{"type": "Ready", "status": "True", "lastTransitionTime": time.Now().UTC().Truncate(time.Second)}},
 	}
 	c.api.put(o)
 
-	h.config["cluster"] = object{"name": "story", "bind": net.JoinHostPort(fmt.Sprintf(c.w.families()[0].link, h.number), gossipPort)}
+	h.config["cluster"] = object{"name": "story", "bind": net.JoinHostPort(address, gossipPort)}
 	h.config["kubernetes"] = object{"kubeconfig": c.front(h.space, daemonUser, h.dir+"/kubeconfig"), "daemonSet": daemonNamespace + "/bulkhead"}
 }
 

@@ -41,8 +41,10 @@ func Carry(before, after, onto string) (string, error) {
 	}
 	base, changed, current := versions[0], versions[1], versions[2]
 
+	// A promotion changes no rule.
+	lacksMode := !slices.Contains(versions[:], nil) && base.Shadow != changed.Shadow && current.Shadow != changed.Shadow
 	switch {
-	case SameVersion(current, changed):
+	case SameVersion(current, changed) && !lacksMode:
 		return onto, nil
 	case changed == nil && SameVersion(withoutRefusals(current), withoutRefusals(base)):
 		return "", nil
