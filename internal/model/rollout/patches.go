@@ -105,7 +105,8 @@ func (x *reworked) written(rules []api.ProposedRule) (out []api.ProposedRule) {
 
 // additions returns the edits that allow the accepted connections and the upstreams of a service, and nothing else.
 func (r *Run) additions(ctx context.Context, plan *Plan, s *Service) ([]Document, error) {
-	docs, p, err := r.Patch(ctx, plan, api.PatchRequest{Accepted: []string{s.Name}})
+	intent := api.PatchRequest{Accepted: []string{s.Name}}
+	docs, p, err := r.Patch(ctx, plan, intent)
 	if err != nil {
 		return nil, err
 	}
@@ -115,7 +116,7 @@ func (r *Run) additions(ctx context.Context, plan *Plan, s *Service) ([]Document
 	if len(docs) > 0 {
 		docs[0].Rules = append(patch.Rules(p.Effect, p.Calls...), r.Facts.upstreamRules(s.Name)...)
 	}
-	if alreadyInFiles := r.Opts.Out != "" && len(p.Obstacles) == 0; len(docs) > 0 || alreadyInFiles {
+	if len(docs) > 0 || len(p.Obstacles) == 0 && r.isOnlyInFiles(ctx, intent) {
 		return docs, nil
 	}
 
@@ -133,6 +134,15 @@ func (r *Run) additions(ctx context.Context, plan *Plan, s *Service) ([]Document
 		}
 	}
 	return nil, nil
+}
+
+// isOnlyInFiles reports whether an intent that needs no edit of the output directory still needs one of the active policies.
+func (r *Run) isOnlyInFiles(ctx context.Context, intent api.PatchRequest) bool {
+	if r.Opts.Out == "" {
+		return false
+	}
+	active, err := r.Advisor.Patch(ctx, intent, "")
+	return err != nil || len(active.Edits)+len(active.Obstacles) > 0
 }
 
 // edits reports whether the change already edits the policy of a document.
