@@ -21,7 +21,7 @@ export const marks: Record<Mark, { sign: string; word: string }> = {
   open: { sign: '', word: 'seen, no policy' },
   held: { sign: '?', word: 'held for review' },
   alert: { sign: '!', word: 'would be denied' },
-  closed: { sign: '', word: 'not allowed; nothing was blocked' },
+  closed: { sign: '', word: 'seen earlier; now denied' },
   deny: { sign: '×', word: 'denied' },
   now: { sign: '×', word: 'denied just now' },
   breaks: { sign: '×', word: 'would break' },
