@@ -7,9 +7,9 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/testkit/manual"
 )
 
-var update = flag.Bool("update", false, "write the commands into docs/reference/commands.md")
+var update = flag.Bool("update", false, "write the commands into README.md")
 
-// TestReference: docs/reference/commands.md has the help of every command.
+// TestReference: README.md has the help of every command.
 func TestReference(t *testing.T) {
-	manual.Generated(t, "../../docs/reference/commands.md", "go test ./cmd/bulkhead-lab -run TestReference -update", manual.Commands(root()), *update)
+	manual.Generated(t, "README.md", "go test ./cmd/bulkhead-lab -run TestReference -update", manual.Commands(root()), *update)
 }

@@ -7,19 +7,26 @@ import (
 	"strings"
 )
 
-// summaries describes the programs whose manual pages are made from their help texts in docs/reference/commands.md.
+// summaries describes the programs whose manual pages are made from their help texts in helpFiles.
 var summaries = map[string]string{
 	"bulkheadd":    "Bulkhead's daemon on a node",
 	"bulkhead-cni": "Bulkhead's CNI plugin and its installation",
 	"bulkhead-lab": "a cluster on one machine to try Bulkhead",
 }
 
+var helpFiles = []string{"docs/reference/commands.md", "cmd/bulkhead-lab/README.md"}
+
 // helpPages writes a manual page for each command of the programs in summaries into a folder.
 func helpPages(root, dir string, r release) error {
-	text, err := os.ReadFile(filepath.Join(root, "docs/reference/commands.md"))
-	if err != nil {
-		return err
+	var text []byte
+	for _, name := range helpFiles {
+		part, err := os.ReadFile(filepath.Join(root, name))
+		if err != nil {
+			return err
+		}
+		text = append(text, part...)
 	}
+
 	escape := strings.NewReplacer(`\`, `\e`, "-", `\-`, "\n", "\n\\&") // \& keeps a line from being read as a troff request
 	for _, section := range strings.Split(string(text), "\n### ")[1:] {
 		command, rest, _ := strings.Cut(section, "\n```text\n")

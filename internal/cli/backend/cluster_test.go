@@ -301,9 +301,9 @@ func TestOwnership(t *testing.T) {
 }
 
 func TestRetiredNamespaceCanBeReleased(t *testing.T) {
-	guide, err := os.ReadFile("../../../docs/guides/upgrade.md")
+	guide, err := os.ReadFile("../../../docs/reference/earlier-releases.md")
 	if err != nil || !strings.Contains(string(guide), removeMarks) {
-		t.Errorf("the upgrade guide lacks the patch %s: %v", removeMarks, err)
+		t.Errorf("the manual lacks the patch %s: %v", removeMarks, err)
 	}
 	for metadata, want := range map[string]bool{
 		"annotations: {argocd.argoproj.io/tracking-id: 'a:/Namespace:a/a', argocd.argoproj.io/sync-options: 'Prune=false,Delete=false'}": true,

@@ -3,6 +3,7 @@ package manual
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -12,8 +13,12 @@ import (
 // minSharing is the number of commands that must have the same flag for it to be described only once.
 const minSharing = 4
 
+// minSharedWords is the length from which a repeated paragraph is replaced by a reference.
+const minSharedWords = 25
+
 // Commands returns the help of a command and of its subcommands and help topics, each under a heading. Only the first
-// lists its subcommands, and the flags that many commands share are described at the end.
+// lists its subcommands, the flags that many commands share are described at the end, and a long paragraph that
+// several commands share is printed once.
 func Commands(root *cobra.Command) string {
 	commands := withDescendants(root)
 	shared := sharedFlags(commands)
@@ -22,8 +27,9 @@ func Commands(root *cobra.Command) string {
 	section := func(title, text string) {
 		fmt.Fprintf(&page, "### %s\n```text\n%s\n```\n\n", title, strings.TrimRight(text, "\n"))
 	}
+	printedBy := map[string]string{}
 	for _, c := range commands {
-		help := strings.TrimSpace(cmp.Or(c.Long, c.Short))
+		help := withoutRepeats(strings.TrimSpace(cmp.Or(c.Long, c.Short)), c.CommandPath(), printedBy)
 		switch {
 		case c == root:
 			usage, _, _ := strings.Cut(c.UsageString(), "\nUse \"")
@@ -38,6 +44,20 @@ func Commands(root *cobra.Command) string {
 		section("Shared flags", shared.FlagUsages())
 	}
 	return page.String()
+}
+
+// withoutRepeats replaces the long paragraphs that an earlier command has by a reference to that command. printedBy
+// maps each paragraph to the first command that has it, and gains those of this one.
+func withoutRepeats(help, command string, printedBy map[string]string) string {
+	paragraphs := strings.Split(help, "\n\n")
+	for i, p := range paragraphs {
+		if first, ok := printedBy[p]; ok {
+			paragraphs[i] = fmt.Sprintf("See %q for the details.", first)
+		} else if len(strings.Fields(p)) >= minSharedWords {
+			printedBy[p] = command
+		}
+	}
+	return strings.Join(slices.Compact(paragraphs), "\n\n")
 }
 
 func withDescendants(c *cobra.Command) []*cobra.Command {
