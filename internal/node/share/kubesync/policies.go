@@ -64,6 +64,7 @@ func (k *API) routinePolicies(ctx context.Context) {
 			}
 			k.queue(refused)
 		case <-k.changed:
+			k.awaitCommit(ctx)
 		}
 		k.applyQueued(ctx)
 	}
