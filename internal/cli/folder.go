@@ -99,11 +99,10 @@ func (env *Env) FinishFolder(dir string) error {
 // take them over. Only the user knows whether a file is behind or ahead, so --yes does not accept that offer.
 // Commands call it before they write. It does nothing if dir is empty.
 func (env *Env) CheckFolder(ctx context.Context, dir string, mayAsk bool) (stale bool, err error) {
-	missing, err := env.compareFolder(ctx, dir)
+	missing, err := env.compareFolder(ctx, dir, false)
 	if err != nil || missing.isEmpty() {
 		return false, err
 	}
-	env.warnElsewhere(dir, missing.elsewhere)
 	if mayAsk && env.Confirm("this adds them to the files") == nil {
 		return false, env.addToFolder(dir, missing)
 	}
@@ -112,18 +111,15 @@ func (env *Env) CheckFolder(ctx context.Context, dir string, mayAsk bool) (stale
 	return len(missing.added)+len(missing.removed) > 0, nil
 }
 
-// TakeOver accepts the offer of [Env.CheckFolder].
-func (env *Env) TakeOver(ctx context.Context, dir string) error {
-	missing, err := env.compareFolder(ctx, dir)
-	if err != nil {
+// TakeOver accepts the offer of [Env.CheckFolder], or with dryRun only lists the changes.
+func (env *Env) TakeOver(ctx context.Context, dir string, dryRun bool) error {
+	switch missing, err := env.compareFolder(ctx, dir, true); {
+	case err != nil:
 		return err
-	}
-	env.warnElsewhere(dir, missing.elsewhere)
-	if !missing.isEmpty() {
-		return env.addToFolder(dir, missing)
-	}
-	if len(missing.elsewhere) == 0 {
+	case missing.isEmpty():
 		fmt.Fprintf(env.Err, "%s lacks no live change\n", quote.Text(dir))
+	case !dryRun:
+		return env.addToFolder(dir, missing)
 	}
 	return nil
 }
@@ -133,16 +129,18 @@ type liveChanges struct {
 	added    []api.PolicyText // parts that the folder's policies have gained
 	removed  []api.PolicyText // rules that they have lost
 	separate []api.PolicyText // new policies, which applying the folder leaves alone
-
-	// elsewhere are edited policies that the folder cannot take. Their manifests may have the edits already, so they do not
-	// make the folder stale.
-	elsewhere []folder.LivePolicy
+	beside   []api.PolicyText // the edits of policies that have their manifests elsewhere, as separate policies
 }
 
-func (c liveChanges) isEmpty() bool { return len(c.added)+len(c.removed)+len(c.separate) == 0 }
+func (c liveChanges) edits() []api.PolicyText {
+	return slices.Concat(c.added, c.removed, c.separate, c.beside)
+}
 
-// compareFolder finds and prints the live changes that a folder lacks.
-func (env *Env) compareFolder(ctx context.Context, dir string) (c liveChanges, err error) {
+func (c liveChanges) isEmpty() bool { return len(c.edits()) == 0 }
+
+// compareFolder finds and prints the live changes that a folder lacks. Manifests elsewhere may have their edits already, so
+// those count only on request, or together with others that may be the other end of the same call.
+func (env *Env) compareFolder(ctx context.Context, dir string, requested bool) (c liveChanges, err error) {
 	read, err := env.Folder(dir)
 	if err != nil || read == nil {
 		return c, err
@@ -166,9 +164,6 @@ func (env *Env) compareFolder(ctx context.Context, dir string) (c liveChanges, e
 	if c.separate, err = env.livePolicies(ctx, dir, read, active, env.belongsInFolder); err != nil {
 		return c, err
 	}
-	if c.elsewhere, err = env.editedElsewhere(ctx, dir, read, active); err != nil {
-		return c, err
-	}
 
 	if edits := slices.Concat(c.added, c.removed); len(edits) > 0 {
 		// A rule may only have moved or been rewritten. If the effect cannot be computed, the difference is reported.
@@ -185,11 +180,22 @@ func (env *Env) compareFolder(ctx context.Context, dir string) (c liveChanges, e
 		env.Warn("%s lacks these policies, which live commands have added:", dir)
 		env.printEdits(c.separate)
 	}
+
+	if requested || !c.isEmpty() {
+		if c.beside, err = env.editsBeside(ctx, dir, read, active); err != nil {
+			return c, err
+		}
+	}
+	if len(c.beside) > 0 {
+		env.Warn("these policies keep the live commands on policies that are not in %s; "+
+			"once they are active, apply the manifests of those again, so that a revert takes effect:", dir)
+		env.printEdits(c.beside)
+	}
 	return c, nil
 }
 
 func (env *Env) addToFolder(dir string, c liveChanges) error {
-	paths, err := folder.Write(dir, slices.Concat(c.added, c.removed, c.separate))
+	paths, err := folder.Write(dir, c.edits())
 	for _, path := range paths {
 		fmt.Fprintf(env.Err, "wrote  %s\n", quote.Text(path))
 	}

@@ -2,14 +2,13 @@ package cli
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"sync"
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/policytools/folder"
-	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
+	"github.com/bulkhead-firewall/bulkhead/internal/rules/policytext"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -30,25 +29,42 @@ func (env *Env) livePolicies(
 	return edits, err
 }
 
-// editedElsewhere returns the policies beside a folder that live commands have edited. Those of a controller are never edited.
-func (env *Env) editedElsewhere(ctx context.Context, dir string, read *api.Folder, active []api.Policy) ([]folder.LivePolicy, error) {
-	list, err := folder.EditedElsewhere(dir, read, active)
-	return slices.DeleteFunc(list, func(p folder.LivePolicy) bool {
-		return !env.belongsInFolder(p) || env.Backend != nil && env.Backend.IsManaged(ctx, p.PolicyName)
-	}), err
+// editsBeside returns the separate policies that give a folder the effect of live commands on its neighbours. The policies
+// of a controller are never edited.
+func (env *Env) editsBeside(ctx context.Context, dir string, read *api.Folder, active []api.Policy) ([]api.PolicyText, error) {
+	neighbours, err := folder.NeighboursOf(dir, read, active)
+	neighbours = slices.DeleteFunc(neighbours, func(n folder.Neighbour) bool {
+		return !env.belongsInFolder(n.LivePolicy) || env.Backend != nil && env.Backend.IsManaged(ctx, n.PolicyName)
+	})
+	if err != nil || len(neighbours) == 0 {
+		return nil, err
+	}
+	edits, err := neighbours.Allowed(read, active)
+	if err != nil {
+		return nil, err
+	}
+
+	// A removed rule leaves no trace in its policy, so each denial that rests on a neighbour becomes a Deny rule.
+	intent := api.PatchRequest{Deny: true}
+	intent.Calls = env.deniedCalls(ctx, func(e api.HeldEdge) bool { return e.Rule == "" && slices.ContainsFunc(e.DeniedBy, neighbours.Select) })
+	if len(intent.Calls) == 0 {
+		return edits, nil
+	}
+	if intent.Folder, err = neighbours.Opened(*read); err != nil {
+		return nil, err
+	}
+	p, err := env.Patch(ctx, intent)
+	for _, obstacle := range p.Obstacles {
+		env.Warn("a live denial cannot be taken over: %s", obstacle)
+	}
+	return append(edits, slices.DeleteFunc(p.Edits, func(e api.PolicyText) bool { return !addsDenyRule(e) })...), err
 }
 
-// warnElsewhere names the live edits that a folder cannot take over.
-func (env *Env) warnElsewhere(dir string, list []folder.LivePolicy) {
-	for _, p := range list {
-		env.Warn("%s is not in %s, so these rules of live commands cannot be taken over:", policy.Key(p.PolicyName).String(), dir)
-		for _, permission := range p.Accepted {
-			fmt.Fprintf(env.Err, "  %s\n", quote.Text(permission))
-		}
-	}
-	if len(list) > 0 {
-		env.Warn("applying a manifest that lacks them reverts them; add them to it, or move it into %s and take over again", dir)
-	}
+// addsDenyRule reports whether an edit of "deny" adds a rule. The others remove rules; see [Env.liveDenials].
+func addsDenyRule(e api.PolicyText) bool {
+	p, _ := policytext.Parse(e.After) // the writer has produced it
+	isDeny := func(r policy.Rule) bool { return r.Action == policy.ActionDeny }
+	return policytext.IsSeparate(p) && slices.ContainsFunc(slices.Concat(p.Spec.Ingress, p.Spec.Egress), isDeny)
 }
 
 // belongsInFolder reports whether a policy is about the services of the folder, or those that the command names.
@@ -88,26 +104,28 @@ func (env *Env) liveDenials(ctx context.Context, read *api.Folder, active []api.
 	if err != nil || ahead == nil {
 		return nil, err
 	}
-	review, _ := env.RawClient().Review(ctx) // a user who cannot read decisions cannot record them either
+	calls := env.deniedCalls(ctx, func(e api.HeldEdge) bool { return ahead(e.Client) || ahead(e.Server) })
+	if len(calls) == 0 {
+		return nil, nil
+	}
+	p, err := env.Patch(ctx, api.PatchRequest{Deny: true, Calls: calls, Folder: read})
+	return slices.DeleteFunc(p.Edits, func(e api.PolicyText) bool { return e.Before == "" }), err
+}
 
-	intent := api.PatchRequest{Deny: true}
+// deniedCalls returns the wanted calls that a user has denied, and that the active policies still deny.
+func (env *Env) deniedCalls(ctx context.Context, wanted func(api.HeldEdge) bool) (calls []api.Call) {
+	review, _ := env.RawClient().Review(ctx) // a user who cannot read decisions cannot record them either
 	for _, e := range review.Held {
-		if e.State != "refused" || e.Drafted || !ahead(e.Client) && !ahead(e.Server) {
+		if e.State != "refused" || e.Drafted || !wanted(e) {
 			continue
 		}
 		call := api.Call{Connection: api.Connection{Client: e.Client, Server: e.Server, Protocol: e.Protocol, Port: e.Port}}
 		p, err := env.Patch(ctx, api.PatchRequest{Deny: true, Calls: []api.Call{call}}) // fails if an end is gone
 		if isDenied := err == nil && len(p.Edits)+len(p.Obstacles) == 0; isDenied {
-			intent.Calls = append(intent.Calls, call)
+			calls = append(calls, call)
 		}
 	}
-	if len(intent.Calls) == 0 {
-		return nil, nil
-	}
-
-	intent.Folder = read
-	p, err := env.Patch(ctx, intent)
-	return slices.DeleteFunc(p.Edits, func(e api.PolicyText) bool { return e.Before == "" }), err
+	return calls
 }
 
 // printEdits prints edits of a folder to standard error.

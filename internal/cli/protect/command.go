@@ -122,13 +122,7 @@ func (v *flags) runTakeOver(cmd *cobra.Command, env *cli.Env, names []string) er
 		}
 	}
 
-	return env.WriteFolder(v.Out, func() error {
-		if v.DryRun {
-			_, err := env.CheckFolder(cmd.Context(), v.Out, false)
-			return err
-		}
-		return env.TakeOver(cmd.Context(), v.Out)
-	})
+	return env.WriteFolder(v.Out, func() error { return env.TakeOver(cmd.Context(), v.Out, v.DryRun) })
 }
 
 // options validates the flags and the named services, and converts them to the options of a run.

@@ -66,25 +66,32 @@ func TestFolderAdoptsNoTemporaryOrForeignPolicy(t *testing.T) {
 	s.protect("", "--take-over --out "+dir, "lacks no live change")
 }
 
-func TestTakeOverNamesAnEditOutsideOfTheFolder(t *testing.T) {
+func TestTakeOverKeepsEditsOutsideOfTheFolder(t *testing.T) {
 	s, dir := newShop(t), t.TempDir()
 	s.start("shop/web")
 	own := networkPolicy("own", selectsDB+", ingress: [{from: [{podSelector: {matchLabels: {app: api}}}], ports: [{port: 5432}]}]")
 	s.apply("enforce", own)
 	s.check(os.WriteFile(filepath.Join(dir, "web.yaml"), []byte(networkPolicy("web", "podSelector: {matchLabels: {app: web}}, policyTypes: [Egress]")), 0o600))
 	s.sync(dir)
-	s.command("allow shop/web shop/db 5432")
+	metrics := call{"shop/api", "shop/db", 9187}
 
-	const named, rule = "NetworkPolicy shop/own is not in", "ingress TCP/5432 pods app=web"
-	s.protect("", "--take-over --out "+dir, "wrote", named, rule)
-	s.protect("", "--take-over --out "+dir, "!lacks no live change", named, rule)
+	// Each edit joins the files of the earlier ones.
+	for _, command := range []string{"allow shop/web shop/db 5432", "deny shop/api shop/db 5432", "allow shop/api shop/db 9187"} {
+		s.command(command)
+		s.protect("", "--take-over --dry-run --out "+dir, "that are not in", "!wrote")
+		s.protect("", "--take-over --out "+dir, "that are not in", "wrote")
+		s.protect("", "--take-over --out "+dir, "lacks no live change")
+	}
 
-	// The remedy moves the other half of the call.
-	s.check(os.WriteFile(filepath.Join(dir, "own.yaml"), []byte(own), 0o600))
-	s.protect("", "--take-over --out "+dir, "wrote", "!"+named)
+	// The manifest reverts the live edits, and the files keep their effect.
+	if text := s.sync(dir); strings.Contains(text, "NetworkPolicy\nmetadata:\n  name: own") {
+		t.Errorf("got\n%s\nwant no copy of the policy", text)
+	}
 	s.protect("", "--take-over --out "+dir, "lacks no live change")
-	s.sync(dir)
+	s.apply("enforce", own)
 	s.expect(true, shortcut)
+	s.expect(true, metrics)
+	s.expect(false, apiCall)
 }
 
 func TestFolderTakesOverALiveRemoval(t *testing.T) {

@@ -10,7 +10,6 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/model/patch"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/policytext"
-	"github.com/bulkhead-firewall/bulkhead/internal/rules/reasons"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -20,8 +19,6 @@ type LivePolicy struct {
 	Services       []string // that it selects
 	// Related is set if a policy of the folder selects one of these services too, or is in the same Kubernetes namespace.
 	Related bool
-	// Accepted has the permissions that commands have added; see [EditedElsewhere].
-	Accepted []string
 }
 
 // LivePolicies returns the separate policies that are active and not in a folder. It omits those that a node reads from a
@@ -33,18 +30,6 @@ func LivePolicies(dir string, folder *api.Folder, list []api.Policy, now time.Ti
 			return nil, fmt.Errorf("%s: %w", policy.Key(p.PolicyName), err)
 		}
 		if p.After != "" {
-			out = append(out, p)
-		}
-	}
-	return out, err
-}
-
-// EditedElsewhere returns the active policies with [LivePolicy.Accepted] permissions that a folder lacks and cannot adopt,
-// because they are not separate ones. A copy would compete with their own manifests.
-func EditedElsewhere(dir string, folder *api.Folder, list []api.Policy) (out []LivePolicy, err error) {
-	others, err := outside(dir, folder, list)
-	for _, p := range others {
-		if p.Accepted = acceptedIn(p.After); len(p.Accepted) > 0 {
 			out = append(out, p)
 		}
 	}
@@ -83,24 +68,6 @@ func outside(dir string, folder *api.Folder, list []api.Policy) (out []LivePolic
 		out = append(out, p)
 	}
 	return out, nil
-}
-
-// acceptedIn returns the permissions that commands have added to a policy, unless it is a separate one.
-func acceptedIn(text string) (out []string) {
-	if !strings.Contains(text, reasons.Annotation) {
-		return nil // saves parsing it
-	}
-	p, _ := policytext.Parse(text) // an invalid policy has nothing worth keeping
-	if p == nil || policytext.IsSeparate(p) {
-		return nil
-	}
-	table := reasons.Of(p)
-	for _, x := range reasons.Allowed(p) {
-		if table.Permission(x.Direction, x.Peer, x.Port).Basis == api.BasisAccepted {
-			out = append(out, x.Key())
-		}
-	}
-	return out
 }
 
 func servicesOf(p api.Policy) []string { return slices.Concat(p.Selects, p.Stopped) }
