@@ -142,7 +142,8 @@ func (w *World) loadPolicies(ctx context.Context, c *api.Client) error {
 		}
 		list, err := policy.Parse(row.Name, []byte(row.YAML))
 		if err != nil || len(list) != 1 {
-			w.lacks(fmt.Sprintf("the %s %s cannot be read and is ignored; use a newer program", row.Kind, row.Name))
+			key := policy.Key{Kind: row.Kind, Namespace: row.Namespace, Name: row.Name}
+			w.lacks(fmt.Sprintf("%s cannot be read and is ignored; correct it if it is invalid, or use a newer program", key))
 			continue
 		}
 		p := list[0]
