@@ -1,5 +1,5 @@
-# Health checks for Argo CD. A sync waits until the nodes have a policy, and fails if it is invalid. A node that does not
-# answer holds up no sync.
+# Health checks for Argo CD. An invalid policy makes its Application Degraded. Later waves of a sync wait until the
+# nodes have a valid one. A node that does not answer holds up no sync.
 #   kubectl -n argocd patch configmap argocd-cm --patch-file argocd-health.yaml
 data:
   resource.customizations.health.bulkhead.dev_Policy: &check |

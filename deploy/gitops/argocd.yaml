@@ -1,5 +1,13 @@
 # Bulkhead, and an application with its policies, for Argo CD. Set REGISTRY, VERSION and your Git repository, and
 # add the health checks of argocd-health.yaml.
+apiVersion: v1
+kind: Secret # without it, Argo CD does not take the address for an OCI registry
+metadata:
+  name: bulkhead-charts
+  namespace: argocd
+  labels: {argocd.argoproj.io/secret-type: repository}
+stringData: {name: bulkhead, type: helm, url: REGISTRY/charts, enableOCI: "true"} # add username and password if needed
+---
 apiVersion: argoproj.io/v1alpha1
 kind: Application
 metadata:
@@ -36,3 +44,4 @@ spec:
   syncPolicy:
     automated: {prune: true, selfHeal: true}
     syncOptions: [CreateNamespace=true, PruneLast=true]
+    retry: {limit: 5, refresh: true} # otherwise the retries of an invalid policy delay the commit that fixes it
