@@ -114,7 +114,7 @@ func (b *files) FollowFlows(ctx context.Context, q api.FlowQuery, send func(api.
 	for _, f := range all {
 		err = errors.Join(err, send(f))
 	}
-	return errors.Join(err, api.Errorf(api.Stopping, "the daemon stops"))
+	return errors.Join(err, api.Errorf(api.Internal, "the stream has failed"))
 }
 
 func (b *files) Graph(context.Context) (api.Graph, error) { return answer[api.Graph](b, "graph") }

@@ -2,9 +2,6 @@ package trafficcmd
 
 import (
 	"context"
-	"errors"
-	"fmt"
-	"os"
 	"slices"
 	"sort"
 	"sync"
@@ -21,33 +18,53 @@ const (
 	lateFlow = 15 * time.Second
 	// otherEndWait is how long a streamed flow waits for the report of its other end. The daemon polls other nodes every second.
 	otherEndWait = 2 * time.Second
+	// reconnectEvery is the pause between two attempts to reach a daemon that has stopped.
+	reconnectEvery = time.Second
 )
 
 // flowStream passes flows to receive until ctx ends.
 type flowStream func(ctx context.Context, receive func(api.Flow) error) error
 
-// followFlows streams the selected flows. With --since, the recorded ones come first.
+// followFlows streams the selected flows, also across restarts of the daemon. With --since, the recorded ones come first.
 func (a *app) followFlows(ctx context.Context, flags flowFlags, q api.RecordQuery) error {
 	filter, err := a.newCallFilter(q, flags.hasPeriod())
 	if err != nil {
 		return err
 	}
-	show := a.streamPrinter(flags.hasPeriod())
-	ask := filter.flowQuery(flags.FlowQuery)
-	past := flags.Limit
+	shown := &shownFlows{from: time.Now(), last: map[sumKey]time.Time{}, print: a.streamPrinter(flags.hasPeriod())}
+	show, past := shown.show, flags.Limit
 
 	if flags.hasPeriod() {
-		listed := listedFlows{from: time.Now().Add(-lateFlow), last: map[sumKey]time.Time{}, show: show}
+		shown.from = shown.from.Add(-lateFlow)
+		listed := shown.overlap()
 		if err := a.listFlows(ctx, flags, q, listed.showRows); err != nil {
 			return err
 		}
 		show, past = listed.showNew, recentRows
+	} else if _, err := a.RawClient().Generation(ctx, 0); isOutage(err) {
+		return err // only a daemon that has answered is waited for
 	}
-	ask.Limit = past
 
+	err = a.streamFlows(ctx, filter, flags, past, show)
+	for ctx.Err() == nil && !shown.failed && isOutage(err) {
+		a.Warn("the daemon has stopped or is unreachable; the flows continue when it returns")
+		if !cli.Sleep(ctx, reconnectEvery) {
+			return ctx.Err()
+		}
+		var listed *listedFlows
+		if listed, err = a.listMissed(ctx, flags, q, shown); err == nil {
+			err = a.streamFlows(ctx, filter, flags, recentRows, listed.showNew)
+		}
+	}
+	return err
+}
+
+// streamFlows shows the newest flows, as many as past, and then each new one until the stream ends.
+func (a *app) streamFlows(ctx context.Context, filter *callFilter, flags flowFlags, past int, show func(api.Flow) error) error {
+	ask := filter.flowQuery(flags.FlowQuery)
+	ask.Limit = past
 	var follow flowStream = func(ctx context.Context, receive func(api.Flow) error) error {
-		err := a.Client().FollowFlows(a.Scope(ctx, a.WarnMissing), ask, receive)
-		return withResumption(err, time.Now())
+		return a.Client().FollowFlows(a.Scope(ctx, a.WarnMissing), ask, receive)
 	}
 	if filter.stricterVerdicts() != nil {
 		if past > 0 { // the daemon would count the flows that the filter omits
@@ -61,20 +78,6 @@ func (a *app) followFlows(ctx context.Context, flags flowFlags, q api.RecordQuer
 		}
 		return show(f)
 	})
-}
-
-// withResumption tells how to continue a stream that has lost its daemon. That replaces the usual remedies for a missing
-// daemon, which are for containers that cannot start.
-func withResumption(err error, now time.Time) error {
-	var dial *api.DialError
-	switch {
-	case errors.As(err, &dial) && !errors.Is(err, os.ErrPermission) && dial.Unsupported() == "":
-		err = fmt.Errorf("no daemon listens at %s: %w", dial.Socket, dial.Err)
-	case !api.HasCode(err, api.Stopping):
-		return err
-	}
-	return fmt.Errorf("%w; once it runs, repeat this command with --since %s to get the missed flows too",
-		err, now.Add(-lateFlow).Format(time.RFC3339))
 }
 
 // streamPrinter returns the function that prints the next flow of a stream.
@@ -113,8 +116,13 @@ func (l *listedFlows) showRows(rows []api.Flow, _ bool) error {
 	return nil
 }
 
+// has reports whether the list covers the beginning of a flow.
+func (l *listedFlows) has(f api.Flow) bool {
+	return f.Time.Before(l.from) || !f.Time.Truncate(time.Millisecond).After(l.last[keyOf(f)])
+}
+
 func (l *listedFlows) showNew(f api.Flow) error {
-	if f.Time.Before(l.from) || !f.Time.Truncate(time.Millisecond).After(l.last[keyOf(f)]) {
+	if l.has(f) {
 		return nil
 	}
 	return l.show(f)

@@ -5,6 +5,9 @@ import (
 	"context"
 	"math/rand/v2"
 	"sync"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/routine"
 )
 
 // Followers is a set of subscribers.
@@ -96,17 +99,17 @@ func (f *Feed[T]) Add(item T) {
 func (f *Feed[T]) Last(limit int, after *Cursor, keep func(T) bool) ([]T, Cursor) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	return f.lastLocked(limit, after, keep), f.end
+}
+
+func (f *Feed[T]) lastLocked(limit int, after *Cursor, keep func(T) bool) []T {
 	skip := 0
 	if after != nil && after.Feed == f.end.Feed {
 		if added := f.end.Count - after.Count; added < uint64(len(f.ring)) {
 			skip = len(f.ring) - int(added)
 		}
 	}
-	return f.lastLocked(limit, skip, keep), f.end
-}
 
-// lastLocked ignores the skip oldest items.
-func (f *Feed[T]) lastLocked(limit, skip int, keep func(T) bool) []T {
 	out := []T{}
 	for i := skip; i < len(f.ring); i++ {
 		if item := f.ring[(f.next+i)%len(f.ring)]; keep(item) {
@@ -121,11 +124,26 @@ func (f *Feed[T]) lastLocked(limit, skip int, keep func(T) bool) []T {
 
 // Each sends the newest limit items that pass the filter, and then each new one until ctx ends.
 func (f *Feed[T]) Each(ctx context.Context, limit int, keep func(T) bool, send func(T) error) error {
-	past := func() []T {
-		if limit <= 0 {
-			return nil
-		}
-		return f.lastLocked(limit, 0, keep)
+	if limit <= 0 {
+		return f.Follow(ctx, func() []T { return nil }, keep, send)
 	}
-	return f.Follow(ctx, past, keep, send)
+	past, end := f.Last(limit, nil, keep)
+	if err := SendPaced(ctx, past, send); err != nil {
+		return err
+	}
+	return f.Follow(ctx, func() []T { return f.lastLocked(0, &end, keep) }, keep, send)
+}
+
+// SendPaced sends items with pauses, in which the queue of a stream can drain.
+func SendPaced[T any](ctx context.Context, items []T, send func(T) error) error {
+	const burst, pause = 256, 20 * time.Millisecond
+	for i, item := range items {
+		if err := send(item); err != nil {
+			return err
+		}
+		if i%burst == burst-1 {
+			routine.Sleep(ctx, pause)
+		}
+	}
+	return nil
 }

@@ -15,9 +15,6 @@ const (
 	maxFlows = 20_000
 	// flowPoll is the pause between two queries for the new flows of other nodes.
 	flowPoll = time.Second
-	// flowBurst flows are streamed before a flowPause, so that the stream's queue can drain.
-	flowBurst = 256
-	flowPause = 20 * time.Millisecond
 )
 
 // flowsRequest asks for the newest flows or, with After, for those that followed an earlier response.
@@ -88,13 +85,8 @@ func (q *Service) FollowFlows(ctx context.Context, query api.FlowQuery, send fun
 			reported = coverage
 			scope.Report(coverage)
 		}
-		for i, f := range flows {
-			if err := send(f); err != nil {
-				return err
-			}
-			if i%flowBurst == flowBurst-1 {
-				routine.Sleep(ctx, flowPause)
-			}
+		if err := feed.SendPaced(ctx, flows, send); err != nil {
+			return err
 		}
 		routine.Sleep(ctx, flowPoll)
 	}
