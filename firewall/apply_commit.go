@@ -57,12 +57,14 @@ func (ns *Namespace) commitAt(p Place, changes []Change) error {
 		rest, bulk := nft.SplitBulk(p, changes)
 		b := ns.transaction(p, rest)
 		defer b.Empty()
+		committed := func() {}
 		if p == InWorkload {
-			flowlog.SaveDenials(ns.reader, ns.socket(p), rest)
+			committed = flowlog.SaveDenials(ns.reader, ns.socket(p), rest)
 		}
 		if err := ns.socket(p).Commit(b); err != nil {
 			return err
 		}
+		committed()
 		return ns.socket(p).CommitBulk(bulk)
 	}
 	if p == AtNode {

@@ -6,7 +6,7 @@ import (
 )
 
 // ForgetDenials empties the sets of denied connections, so that the next packet of each is logged again.
-// Their unread counts are lost. No verdict changes.
+// No verdict changes.
 func (ns *Namespace) ForgetDenials() error {
 	return ns.locked(func() error {
 		if err := ns.ready(); err != nil {

@@ -14,6 +14,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/bulkhead-firewall/bulkhead/flow"
+	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/flowlog"
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/kerneltest"
 	"github.com/bulkhead-firewall/bulkhead/internal/testkit/roottest"
@@ -335,6 +336,51 @@ func TestDenialBeforeChangeOfRules(t *testing.T) {
 	})
 	if want := []uint16{71, 72}; err != nil || !slices.Equal(denied, want) {
 		t.Errorf("got denials of ports %v, %v; want %v", denied, err, want)
+	}
+}
+
+// An outgoing denial and its repeats are reported although a change of rules flushes its element long before the reading.
+func TestRepeatsBeforeChangeOfRules(t *testing.T) {
+	t.Parallel()
+	path, _, ns := confirmNamespace(t)
+	r, err := NewReader(ReaderConfig{Namespace: path, Confirm: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer r.Close()
+	ns.LogTo(r)
+	meter, err := NewMeter(MeterConfig{Namespace: path, Of: ns})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer meter.Close()
+	apply := func(mode policy.Mode) {
+		if _, err := ns.Apply(Compile(Spec{Mode: mode, Sides: policy.Sides{Egress: policy.Side{Isolated: true}}})); err != nil {
+			t.Fatal(err)
+		}
+	}
+
+	apply(policy.Enforce)
+	kerneltest.Send(t, path, "10.1.0.9:71", 3)
+	apply(policy.Learn)
+	if u := flowlog.ReadFlushed(meter); len(u.Denied) != 1 || u.Denied[0].Count != 2 {
+		t.Errorf("got the repeats %+v, want two of one call", u.Denied)
+	}
+
+	kerneltest.Send(t, path, "10.1.0.9:72", 1)
+	ctx, cancel := context.WithTimeout(t.Context(), wait.Patience)
+	defer cancel()
+	var ports []uint16
+	err = r.Run(ctx, func(rec flow.Record) {
+		if rec.Protocol == identity.UDP {
+			ports = append(ports, rec.Port)
+		}
+		if rec.Port == 72 {
+			cancel()
+		}
+	})
+	if want := []uint16{71, 72}; err != nil || !slices.Equal(ports, want) {
+		t.Errorf("got records of ports %v, %v, %+v; want %v", ports, err, r.Stats(), want)
 	}
 }
 

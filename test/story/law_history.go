@@ -230,12 +230,13 @@ func (k *checker) wasVacant(addr string, during period) bool {
 	return false
 }
 
-// hasCause reports whether a daemon was stopped after a gap began, or a new node had pods before its daemon. No story
-// fills a buffer or a disk.
+// hasCause reports whether a daemon was stopped after a gap began, a new node had pods before its daemon, or a denial
+// came in the instant in which the rules changed. No story fills a buffer or a disk.
 func (k *checker) hasCause(g gap) bool {
 	return slices.ContainsFunc(k.past, func(t *pastTurn) bool {
 		early := g.Reason == "unrecorded" && t.verb == "replace-node" && t.overlaps(period{g.Last, g.Last})
-		return early || t.stopped == g.Node && t.Last.After(g.Time)
+		changed := g.Reason == "lost" && t.overlaps(g.period) && (t.diverged || !t.before.same(t.after))
+		return early || changed || t.stopped == g.Node && t.Last.After(g.Time)
 	})
 }
 

@@ -226,7 +226,7 @@ func (m *Meter) readOnce() (Usage, map[UsageKey]UsageCount, error) {
 			m.account(&u, seen, set, k, c, now, timeLeft)
 		}
 		if !size.empty { // the sets of an idle workload are usually empty
-			if err := m.elements(set, visit); err != nil {
+			if err := readElements(m.sock, &nft.Table{Family: nft.FamilyINet, Name: m.table}, set, visit); err != nil {
 				return u, nil, err
 			}
 		}

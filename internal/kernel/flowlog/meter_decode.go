@@ -107,14 +107,13 @@ func (m *Meter) sizes() ([]usageSize, error) {
 	return out, err
 }
 
-// elements calls f for each element of a set.
-func (m *Meter) elements(set usageSet, f func(k UsageKey, c UsageCount, timeLeft time.Duration)) error {
-	table := &nft.Table{Family: nft.FamilyINet, Name: m.table}
+// readElements calls f for each element of a set.
+func readElements(sock *nft.Socket, table *nft.Table, set usageSet, f func(k UsageKey, c UsageCount, timeLeft time.Duration)) error {
 	decode := usageElement
 	if set.spare {
 		decode = spareElement
 	}
-	_, err := m.sock.DumpElements(table, set.name, "", func(attrs []byte) {
+	_, err := sock.DumpElements(table, set.name, "", func(attrs []byte) {
 		if k, c, ok := decode(attrs, set.family); ok {
 			k.set = set.index
 			f(k, c, nft.ReadTimeLeft(attrs))

@@ -74,7 +74,7 @@ type Reader struct {
 	confirm *confirmer // nil without ReaderConfig.Confirm
 	next    uint32     // the expected sequence number
 
-	records, lost, overruns, malformed, foreign, forged, doubtful, held atomic.Uint64
+	records, lost, overruns, malformed, foreign, forged, doubtful, held, unproven atomic.Uint64
 
 	emptied atomic.Int64 // time of the last call to Emptied, in Unix nanoseconds
 }

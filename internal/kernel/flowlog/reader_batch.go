@@ -73,10 +73,17 @@ func (r *Reader) admitUnconfirmed(e *logEntry, now time.Time, lag time.Duration)
 		return false
 	}
 
-	// A change of rules has removed the element, and the client may never try again. A workload gains nothing by forging
-	// a denial of its own call, but a record of an incoming call would accuse another workload.
-	return trusted && e.record.Direction == policy.Egress && e.record.Stopped()
+	// The packet may have come between [SaveDenials] and the change, and the client may never try again. A workload gains
+	// nothing by forging a denial of its own call, but a record of an incoming call would accuse another workload.
+	admitted := trusted && e.record.Direction == policy.Egress && e.record.Stopped()
+	if !admitted {
+		r.unproven.Add(1)
+	}
+	return admitted
 }
+
+// Unproven returns the number of denials that were dropped because a change of rules may have removed their elements.
+func Unproven(r *Reader) uint64 { return r.unproven.Load() }
 
 // lateAfter is the lag beyond which a missing set element may simply have expired. Elements live for a minute.
 const lateAfter = 45 * time.Second

@@ -38,8 +38,8 @@ func TestDenialBeforeChangeOfRules(t *testing.T) {
 		r, now := &Reader{}, time.Now()
 		r.Emptied()
 		e := logEntry{key: LogKey{denied: true}, record: flow.Record{Event: flow.Denied, Direction: dir}}
-		if got := r.admitUnconfirmed(&e, now, 0); got != want {
-			t.Errorf("%s: admitted %t, want %t", dir, got, want)
+		if got := r.admitUnconfirmed(&e, now, 0); got != want || (Unproven(r) == 0) != want {
+			t.Errorf("%s: admitted %t with %d for a gap, want %t, and a gap otherwise", dir, got, Unproven(r), want)
 		}
 	}
 }

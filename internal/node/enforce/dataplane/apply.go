@@ -63,6 +63,7 @@ func (w *workload) update(ctx context.Context, g *nsHandle, spec firewall.Spec, 
 		changes += n
 		return err
 	})
+	w.usage.ReadFlushed()
 	if err != nil {
 		return err
 	}

@@ -97,6 +97,7 @@ func ownerID(index *identity.Index, addr netip.Addr, at time.Time) string {
 func (w *workload) logDenialsAgain(g *nsHandle) {
 	w.usage.Read() // the counts so far belong to the former owners
 	w.deniedPeers.clear()
+	defer w.usage.ReadFlushed()
 
 	reader := w.flowLog.Reader()
 	reader.Emptied()

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/flowlog"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/resolve"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/policy"
@@ -102,7 +103,7 @@ func (dp *Manager) Confirmed(id string) (Confirmed, bool) {
 	}
 	if reader := w.flowLog.Reader(); reader != nil {
 		stats := reader.Stats()
-		c.Losses += stats.Lost + stats.Doubtful
+		c.Losses += stats.Lost + stats.Doubtful + flowlog.Unproven(reader)
 	}
 	return c, active.policies != nil || active.err != nil
 }

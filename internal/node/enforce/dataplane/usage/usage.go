@@ -76,6 +76,7 @@ func (m *Meter) Applied(ns *firewall.Namespace) {
 		return
 	}
 	m.counters = counters
+	flowlog.ReadFlushed(counters) // discards the counts that an earlier daemon has reported
 	m.openTransfers()
 	m.Read() // reports the peers that appeared while no daemon was running
 }
@@ -154,6 +155,14 @@ func (m *Meter) ReadExpiring() {
 	m.scope.NetlinkErrors.Count(telemetry.NetlinkCounters, err)
 	m.report(u)
 	m.noteExpiry(until)
+}
+
+// ReadFlushed reports the denials that a change of rules has removed with their counts. Call it while the scope still has
+// the rules that counted them.
+func (m *Meter) ReadFlushed() {
+	if m.counters != nil {
+		m.report(flowlog.ReadFlushed(m.counters))
+	}
 }
 
 func (m *Meter) noteExpiry(after time.Time) {
