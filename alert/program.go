@@ -10,9 +10,6 @@ import (
 
 // A container's files come from its image, so a call by any other program is a sign of an attack.
 
-// programsSubject is the subject with which "bulkhead allow" accepts such programs for a service.
-const programsSubject = "change:programs"
-
 func isForeign(p *flow.Process) bool { return p != nil && p.NotInImage != "" }
 
 // withProgram returns an event with the severity and the subject that its program calls for.
@@ -39,6 +36,6 @@ func (a *Alert) explainProgram() {
 	a.Title += "; the program was not in the image"
 	a.Reason += "; the calling program " + program.Why(a.Client.Process.NotInImage)
 	if slices.Contains(a.Details.Changes, program.Usual) {
-		a.Advice += "; to accept only that the service runs such programs: " + command.AllowAlert(a.ID, programsSubject).String()
+		a.Advice += "; to accept only that the service runs such programs: " + command.AllowAlert(a.ID, program.Subject).String()
 	}
 }

@@ -29,8 +29,8 @@ func TestDroppedProgramEscalates(t *testing.T) {
 	}
 
 	// The call and the programs are decided separately.
-	if got := a.Only(programsSubject).Details; len(got.Edges) > 0 || !slices.Equal(got.Changes, []string{program.Usual}) {
-		t.Errorf("%s selects %+v", programsSubject, got)
+	if got := a.Only(program.Subject).Details; len(got.Edges) > 0 || !slices.Equal(got.Changes, []string{program.Usual}) {
+		t.Errorf("%s selects %+v", program.Subject, got)
 	}
 	if got := a.Only("shop/db:TCP/80").Details; len(got.Edges) != 1 || len(got.Changes) > 0 {
 		t.Errorf("the call selects %+v", got)

@@ -88,7 +88,7 @@ func (f Frame) subject() string {
 
 func changeSubject(change string) string {
 	if change == program.Usual {
-		return programsSubject
+		return program.Subject
 	}
 	return "change:" + hashOf(change, 6)
 }

@@ -88,7 +88,7 @@ type ReviewRequest struct {
 	// Edges are decided instead of Client, even if they await no decision; see [Patch].
 	Edges *[]Connection `json:"edges,omitempty"` // a pointer keeps the request comparable
 
-	Decision string `json:"decision"` // accept, refuse, draft or withdraw
+	Decision string `json:"decision"` // accept, refuse, draft, withdraw, or refuse-programs for a Client that may run programs from outside its image
 	Client   string `json:"client"`
 	Server   string `json:"server,omitempty"`
 	Protocol string `json:"protocol,omitempty"`

@@ -1,6 +1,7 @@
 package daemon
 
 import (
+	"encoding/json"
 	"fmt"
 	"os/exec"
 	"strings"
@@ -9,6 +10,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/alert"
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/nodetest/fixture"
 )
 
 // run starts a shell in the pod as user nobody, and ends it with the test.
@@ -68,4 +70,29 @@ spec: {podSelector: {matchLabels: {app: db}}, policyTypes: [Ingress], ingress: [
 	if !found {
 		t.Errorf("no flow names pid %d: %+v", stays.Process.Pid, flows)
 	}
+}
+
+// TestProgramBehindRepeatedDenial: the kernel logs only the call of the first program, and counts that of the second.
+func TestProgramBehindRepeatedDenial(t *testing.T) {
+	t.Parallel()
+	n := newNode(t)
+	d := n.start("defaultMode: enforce")
+	web, cart := n.pod("web-1"), n.pod("cart-1")
+	d.add(web, cart)
+	d.apply("", fixture.Allowing("cart", "nobody"))
+	call := fmt.Sprintf("exec 3<>/dev/tcp/%s/22", cart.v4)
+	web.run(call)
+	d.wantAlert(alert.DeniedBy, "of the first program", func(a alert.Alert) bool { return a.Port == 22 && a.Severity != alert.High })
+
+	dropped := web.run(`f=$(mktemp); cp /bin/bash $f; chmod +x $f; exec $f -c "rm $f; ` + call + `"`)
+	eventually(t, "the second program", func() error {
+		list, err := d.client.Alerts(ctx, string(alert.DeniedBy), 0)
+		for _, raw := range list {
+			var a alert.Alert
+			if json.Unmarshal(raw, &a) == nil && a.Severity == alert.High && a.Client.Process.PID == dropped.Process.Pid {
+				return nil
+			}
+		}
+		return fmt.Errorf("got %s, %v; want a high alert for process %d", list, err, dropped.Process.Pid)
+	})
 }

@@ -75,18 +75,45 @@ func TestProgramsUnderDocker(t *testing.T) {
 	if out, ok := d.bulkhead("allow", held.ID, "change:programs"); !ok {
 		t.Fatalf("allow: %s", out)
 	}
-	d.serveWorld(9998)
-	d.docker("exec", "-d", "runner", "sh", "-c", "sleep 100 | /tmp/busybox nc 192.0.2.1 9998")
+	d.wantNextProgram(9998, "")
+
+	// Both "deny" and the undo of the change revoke that.
+	d.mustBulkhead("deny", "default/runner", "change:programs")
+	d.wantNextProgram(9996, "written")
+	d.eventually("the alert of that call", func() error {
+		if out, _ := d.bulkhead("alerts", "-o", "json"); !strings.Contains(out, "9996") {
+			return fmt.Errorf("alerts: %s", out)
+		}
+		return nil
+	})
+	d.mustBulkhead("allow", held.ID, "--yes")
+	d.wantNextProgram(9995, "")
+	d.mustBulkhead("undo", "--yes")
+	d.wantNextProgram(9994, "written")
+}
+
+func (d *docker) mustBulkhead(args ...string) {
+	d.t.Helper()
+	if out, ok := d.bulkhead(args...); !ok {
+		d.t.Fatalf("bulkhead %v: %s", args, out)
+	}
+}
+
+// wantNextProgram lets the dropped program of the container "runner" call a new port, and checks the field notInImage.
+func (d *docker) wantNextProgram(port int, want string) {
+	d.t.Helper()
+	d.serveWorld(port)
+	d.docker("exec", "-d", "runner", "sh", "-c", fmt.Sprint("sleep 100 | /tmp/busybox nc 192.0.2.1 ", port))
 	d.eventually("the next call", func() error {
 		out, _ := d.bulkhead("graph", "-o", "json")
 		var graph api.Graph
 		_ = json.Unmarshal([]byte(out), &graph) // the error below shows the output
-		i := slices.IndexFunc(graph.Edges, func(e api.Edge) bool { return e.Port == 9998 && e.Process != nil })
+		i := slices.IndexFunc(graph.Edges, func(e api.Edge) bool { return int(e.Port) == port && e.Process != nil })
 		if i < 0 {
 			return fmt.Errorf("graph: %s", out)
 		}
-		if p := graph.Edges[i].Process; p.Command == "" || p.NotInImage != "" {
-			t.Errorf("got the process %+v, want an accepted one", p)
+		if p := graph.Edges[i].Process; p.Command == "" || p.NotInImage != want {
+			d.t.Errorf("port %d: got the process %+v, want notInImage %q", port, p, want)
 		}
 		return nil
 	})

@@ -14,6 +14,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/program"
 )
 
 // decision is one run of "allow" or "deny".
@@ -63,7 +64,7 @@ func Deny(env *cli.Env) *cobra.Command {
 		Short: "Remove the permission for a call",
 		Long: `Remove the permission for a call at both of its ends, and nothing else. Where a rule allows more than this call, it
 stays, and a separate policy gets a Deny rule. "bulkhead allow" removes that again. The output lists the observed
-calls that stop working.
+calls that stop working. "deny SERVICE change:programs" revokes the acceptance of programs that were not in the image.
 
 ` + callHelp,
 		Example: "  bulkhead deny shop/web shop/db 5432\n  bulkhead deny 198.51.100.0/24 shop/web 443 --dry-run",
@@ -73,6 +74,9 @@ calls that stop working.
 func (a *app) decisionCommand(d *decision, cmd *cobra.Command) *cobra.Command {
 	cmd.ValidArgsFunction = a.TwoEnds
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if d.intent.Deny && len(args) == 2 && args[1] == program.Subject {
+			return a.refusePrograms(cmd, d, args[0])
+		}
 		if err := a.readIntent(cmd, d, args); err != nil {
 			return err
 		}

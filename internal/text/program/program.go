@@ -8,8 +8,12 @@ const (
 	InMemory = "memory" // it never was a file; see memfd_create(2)
 )
 
-// Usual is the entry in the learned setup of a service for which a user has accepted such programs. It is stored.
-const Usual = "programs that were not in the image are usual"
+// The terms of the decision whether a service may run such programs.
+const (
+	Usual   = "programs that were not in the image are usual" // the change that an alert offers; it is stored
+	Subject = "change:programs"                               // its name for "bulkhead allow" and "bulkhead deny"
+	Refuse  = "refuse-programs"                               // the decision of a review request that revokes it
+)
 
 // Why returns the end of a sentence that begins with "the program", for a value of NotInImage.
 func Why(notInImage string) string {

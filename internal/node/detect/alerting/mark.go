@@ -11,6 +11,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/change"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/program"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -131,7 +132,9 @@ func (am *Manager) learnAlerts(ctx context.Context, change uint64, list []alert.
 	known := am.observer.AllEdges().Edges()
 	var accepted []flow.Key
 	for _, a := range list {
-		if len(a.Details.Changes) > 0 {
+		if slices.Contains(a.Details.Changes, program.Usual) {
+			am.setup.DecidePrograms(a.Client.Service, true, am.desired.Identify(change).ID)
+		} else if len(a.Details.Changes) > 0 {
 			am.setup.Accept(a.Client.Service, a.Details.Changes)
 		}
 		for _, e := range EdgesOf(&a) {

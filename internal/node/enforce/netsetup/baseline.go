@@ -173,14 +173,6 @@ func (b *Baseline) madeBySeveralLocked(changes []string) bool {
 	return n >= commonServices
 }
 
-// Has reports whether a change is usual for a service.
-func (b *Baseline) Has(service identity.Service, change string) bool {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	p := b.profiles[service.String()]
-	return p != nil && slices.Contains(p.Changes, change)
-}
-
 // Accept adds changes that an operator has allowed.
 func (b *Baseline) Accept(service string, changes []string) { b.add(service, changes, true) }
 
@@ -201,11 +193,11 @@ func (b *Baseline) addLocked(p *Profile, changes []string, local bool) (fit bool
 	for _, s := range changes {
 		switch at, known := slices.BinarySearch(p.Changes, s); {
 		case known: // nothing to add
-		case len(p.Changes) >= maxSetupChanges || len(s) > maxSignature:
+		case len(p.Changes) >= maxSetupChanges && !isProgramsEntry(s) || len(s) > maxSignature:
 			fit = false
 		default:
-			p.Changes = slices.Insert(p.Changes, at, s)
-			changed = true
+			p.Changes = WithoutSuperseded(slices.Insert(p.Changes, at, s))
+			changed = changed || slices.Contains(p.Changes, s)
 		}
 	}
 	if changed {

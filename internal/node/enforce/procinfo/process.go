@@ -4,9 +4,11 @@ package procinfo
 import (
 	"errors"
 	"fmt"
+	"net/netip"
 	"os"
 	"regexp"
 	"runtime"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -46,6 +48,36 @@ func (p *Finder) Of(netns string, records []flow.Record) *flow.Process {
 			process.NotInImage = notInImage(process.PID, end)
 		}
 		return process
+	})
+}
+
+// NotInImage finds a process that was not in the image, and has a TCP socket for the server of one of the records. It
+// returns nil if there is none, or the CPU budget is used up.
+func (p *Finder) NotInImage(netns string, records []flow.Record) *flow.Process {
+	return p.withinBudget(func(end time.Duration) *flow.Process {
+		conn, err := OpenDiag(netns)
+		if err != nil {
+			return nil
+		}
+		defer conn.Close()
+		sockets, _ := conn.TCP() // an incomplete list errs towards no finding
+		for _, s := range sockets.Open {
+			isServer := func(r flow.Record) bool { return s.Remote == netip.AddrPortFrom(r.Server, r.Port) }
+			if !slices.ContainsFunc(records, isServer) || threadTime() > end {
+				continue
+			}
+			inode, uid, _ := conn.Owner(unix.IPPROTO_TCP, s.Local, s.Remote)
+			if inode == 0 { // it was closed
+				continue
+			}
+			pid := socketOwner(netns, inode, end)
+			if why := notInImage(pid, end); why != "" {
+				process := describeProcess(pid, uid)
+				process.NotInImage = why
+				return process
+			}
+		}
+		return nil
 	})
 }
 

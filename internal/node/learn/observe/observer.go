@@ -60,6 +60,7 @@ type Observer struct {
 	retries         retries
 	manualRuns      chan *manualRun
 	processes       procinfo.Finder
+	repeaters       procinfo.Finder // has its own CPU budget, so that repeats cannot use up that of new calls
 	volumes         volumes
 	flows           feed.Feed[api.Flow]
 	counters        flowCounters

@@ -1,6 +1,9 @@
 package observe
 
 import (
+	"context"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/program"
@@ -14,14 +17,17 @@ func (ob *Observer) findProcess(c *Call, l *Lesson) *flow.Process {
 	tcpOrUDP := r.Protocol == identity.TCP || r.Protocol == identity.UDP
 	hasSocket := tcpOrUDP && r.Sensor == flow.InNamespace
 	alerts := l.Unfamiliar || l.Kind == flow.Denied || r.Verdict != policy.Allow
-	if r.Late || r.Repeat || !hasSocket || !(alerts || l.Sighting.New) {
+	if r.Late || !hasSocket || !(alerts || l.Sighting.New) {
 		return nil
+	}
+	if r.Repeat {
+		return ob.findRepeater(c, l)
 	}
 
 	var process *flow.Process
 	if w := ob.dataplane.OfPeer(c.Client); w != nil && r.ClientPort != 0 {
 		process = ob.processes.Of(w.Record().NetNS, dialled(c.view, r))
-		if process != nil && process.NotInImage != "" && ob.setup.Has(l.Sighting.Key.Client.Service, program.Usual) {
+		if process != nil && process.NotInImage != "" && ob.setup.AcceptsPrograms(l.Sighting.Key.Client.Service) {
 			process.NotInImage = ""
 		}
 	} else if c.Client.Kind == identity.Node && c.Server.Workload != nil && alerts {
@@ -33,6 +39,27 @@ func (ob *Observer) findProcess(c *Call, l *Lesson) *flow.Process {
 		}
 	}
 	return process
+}
+
+// findRepeater returns a program that was not in the image, if one is among those that repeat a denied TCP call. The
+// kernel logs only the first call of a minute, which another program may have made.
+func (ob *Observer) findRepeater(c *Call, l *Lesson) *flow.Process {
+	w := ob.dataplane.OfPeer(c.Client)
+	if w == nil || c.Record.Protocol != identity.TCP || ob.setup.AcceptsPrograms(l.Sighting.Key.Client.Service) {
+		return nil
+	}
+	return ob.repeaters.NotInImage(w.Record().NetNS, dialled(c.view, &c.Record))
+}
+
+// refusePrograms revokes the decision that a service may run programs that were not in its image.
+func (ob *Observer) refusePrograms(ctx context.Context, name string) error {
+	service, err := identity.ParseService(name)
+	if err != nil {
+		return api.Errorf(api.BadRequest, "client: %v", err)
+	}
+	ob.setup.DecidePrograms(service.String(), false, "")
+	ob.audit.Record(ctx, "review", api.AuditChange{Name: program.Subject + " of " + service.String(), After: "refused"})
+	return nil
 }
 
 // maxFronts limits the Services' addresses by which a client may have called a server.

@@ -15,6 +15,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/auditing"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/store"
 	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/program"
 )
 
 // Review lists the edges that await a decision, and earlier decisions.
@@ -205,6 +206,9 @@ func (ob *Observer) Decide(ctx context.Context, r api.ReviewRequest) (api.Review
 	}
 	if r.Decision == api.DecisionDraft && r.Edges != nil {
 		return api.Review{Held: []api.HeldEdge{}}, ob.draftAcceptance(ctx, *r.Edges)
+	}
+	if r.Decision == program.Refuse {
+		return api.Review{Held: []api.HeldEdge{}}, ob.refusePrograms(ctx, r.Client)
 	}
 	if r.Decision != "accept" && r.Decision != "refuse" {
 		return api.Review{}, api.Errorf(api.BadRequest, "decision %q: want accept or refuse", r.Decision)

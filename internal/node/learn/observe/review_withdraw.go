@@ -80,6 +80,10 @@ func (ob *Observer) objectsReverted(ctx context.Context, change uint64) error {
 
 // withdraw withdraws the decisions of reverted changes, and those whose rules the policies have lost since previous.
 func (ob *Observer) withdraw(previous *desired.Policies, reverted []changes.Identity) {
+	for _, change := range reverted {
+		ob.setup.WithdrawPrograms(change.ID)
+	}
+
 	r := newReversal(ob.desired.Snapshot().At(ob.index.View()).WithoutQuarantines(), previous, reverted)
 	var audited []api.AuditChange
 	unaccepted := map[flow.Key]bool{}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/gossip"
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/netsetup"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/ledger"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/routine"
 	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
@@ -64,7 +65,7 @@ const (
 
 var setupRules = ledger.Rules[keptSetup]{
 	Merge: func(a, b keptSetup) keptSetup {
-		changes := ordered.Union(a.Changes, b.Changes)
+		changes := netsetup.WithoutSuperseded(ordered.Union(a.Changes, b.Changes))
 		return keptSetup{Changes: changes[:min(len(changes), maxKeptChanges)], Day: ordered.Later(a.Day, b.Day)}
 	},
 	Until: func(s keptSetup) time.Time { return s.Day.Add(keepSetupFor) },
