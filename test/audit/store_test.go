@@ -217,10 +217,22 @@ func TestClickHouseAtScale(t *testing.T) {
 		kib, _ := strconv.Atoi(string(regexp.MustCompile(`VmHWM:\s*(\d+)`).FindSubmatch(status)[1]))
 		return kib >> 10
 	}
+	// cpu returns the time that the server, the daemon and the test have used. It tells a busy machine from a slow query.
+	cpu := func() (used [3]time.Duration) {
+		for i, pid := range []int{c.server.Process.Pid, c.DaemonPID("n1"), os.Getpid()} {
+			stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
+			must(t, err)
+			for _, field := range strings.Fields(string(stat))[13:15] { // utime and stime, in hundredths of a second
+				ticks, _ := strconv.Atoi(field)
+				used[i] += time.Duration(ticks) * 10 * time.Millisecond
+			}
+		}
+		return used
+	}
 	var peaks []int
 	for _, days := range []int{1, 10} {
 		since, want := end.AddDate(0, 0, -days).Add(time.Second), 20_000*days
-		began := time.Now()
+		before, began := cpu(), time.Now()
 		rows, _ := c.calls(api.RecordQuery{Since: since, Service: "shop/s42"})
 		listed := time.Now()
 		x, err := past.ExposureOf(t.Context(), c.API("n1").Records, past.Selection{Since: since, Until: end, Service: "shop/s42",
@@ -236,6 +248,8 @@ func TestClickHouseAtScale(t *testing.T) {
 
 		peaks = append(peaks, peak())
 		t.Logf("%d days: %d rows in %v, the report in %v; the daemon's peak is %d MiB", days, len(rows), listed.Sub(began), time.Since(listed), peak())
+		after := cpu()
+		t.Logf("CPU time for both: %v in the server, %v in the daemon, %v in the client", after[0]-before[0], after[1]-before[1], after[2]-before[2])
 		if len(rows) != want || summed != want {
 			t.Errorf("%d days: %d rows and %d summed calls, want %d", days, len(rows), summed, want)
 		}

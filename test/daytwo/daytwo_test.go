@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/alert"
+	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/lab"
 	"github.com/bulkhead-firewall/bulkhead/internal/testkit/roottest"
 	"github.com/bulkhead-firewall/bulkhead/internal/testkit/wait"
@@ -71,6 +72,7 @@ func TestDayTwo(t *testing.T) {
 				t.Errorf("a stranger calls a new member: %+v, %v", probes, err)
 			}
 			s.wantOnlyAlertOf("shop/stranger")
+			s.wantOnlyInstalledPrograms()
 		})
 	}
 }
@@ -194,6 +196,28 @@ func (s *set) wantOnlyAlertOf(client string) {
 		out, _ := s.bulkhead("alerts", "-o", "wide")
 		s.t.Errorf("%d alerts, want one:\n%s", len(alerts), out)
 	}
+}
+
+// wantOnlyInstalledPrograms requires that programs were looked up, and that no call or alert on any node has one that was
+// not in the image.
+func (s *set) wantOnlyInstalledPrograms() {
+	s.t.Helper()
+	var flows []api.Flow
+	out, err := s.bulkhead("flows", "--since", "1d", "-o", "json")
+	s.must(errors.Join(err, json.NewDecoder(strings.NewReader(out)).Decode(&flows))) // notes follow the list
+	programs := map[string]bool{}
+	for _, f := range flows {
+		if p := f.Process; p != nil && p.Command != "" {
+			programs[p.Command] = true
+		}
+	}
+	alerts, err := s.bulkhead("alerts", "-o", "json")
+	s.must(err)
+
+	if len(programs) == 0 || strings.Contains(out+alerts, `"notInImage"`) {
+		s.t.Errorf("want calls with programs, and all of them from the image:\n%s\n%s", alerts, out)
+	}
+	s.t.Log("programs from the image:", slices.Sorted(maps.Keys(programs)))
 }
 
 // enforce accepts nothing in review, and requires a clean preview.

@@ -342,6 +342,34 @@ func TestMap(t *testing.T) {
 		b.until("a new edge", line("shop/db", "shop/web", ""))
 	})
 
+	act("a quarantine shows its clients first", func(t *testing.T) {
+		isCutOff := func() bool {
+			list, err := s.client.Quarantines(context.Background())
+			must(t, err)
+			return len(list.Quarantines) > 0
+		}
+		b.until("the service", `(location.hash = "at=service&name=shop/cart", document.querySelector(".panel h1")?.textContent === "shop/cart")`)
+		b.click("Quarantine…")
+		b.until("the preview", `/will reach nothing. These clients lose it: .*web/.test(document.querySelector(".panel").innerText)`)
+		if isCutOff() || !s.calls("web", "cart", 80) {
+			t.Fatal("the preview has set the quarantine")
+		}
+		b.click("Quarantine")
+		b.until("the quarantine", `document.querySelector(".panel").innerText.includes("cart is in quarantine")`)
+		if !isCutOff() || s.calls("web", "cart", 80) {
+			t.Error("web reaches cart in quarantine")
+		}
+
+		b.click("Release…")
+		b.until("the preview of the release", `document.querySelector(".panel").innerText.includes("will apply again")`)
+		b.click("Release")
+		b.until("the release", `!/is in quarantine|will apply again/.test(document.querySelector(".panel").innerText)`)
+		if isCutOff() || !s.calls("web", "cart", 80) {
+			t.Error("web does not reach cart after the release")
+		}
+		b.click("×")
+	})
+
 	for _, e := range b.errors() {
 		t.Errorf("the page said: %s", e)
 	}
