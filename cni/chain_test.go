@@ -369,6 +369,22 @@ func TestChainUnderSwitch(t *testing.T) {
 	}
 }
 
+// TestChainKeepsQuarantine checks that the switch lets all containers start, except one in quarantine.
+func TestChainKeepsQuarantine(t *testing.T) {
+	c := newChain(t, "1.1.0", "")
+	files := downtime.Files(c.daemon.socket)
+	list := downtime.Quarantines{{Containers: []string{"web-1"}}}
+	if err := errors.Join(files.SetSwitch(true), files.PutQuarantines(t.TempDir(), list)); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := c.add(pod("web-1", newPod(t))); err == nil || !strings.Contains(err.Error(), "is in quarantine") {
+		t.Errorf("got %v, want a refusal that names the quarantine", err)
+	}
+	if _, err := c.add(pod("db-1", newPod(t))); err != nil || fmt.Sprint(c.journal(t)) != "[db-1]" {
+		t.Errorf("got %v and the journal %v, want db-1 to start", err, c.journal(t))
+	}
+}
+
 // TestChainAuto checks that the failure policy auto is open exactly during a grace period, and that closed outranks its key.
 func TestChainAuto(t *testing.T) {
 	for settings, auto := range map[string]bool{"": true, `, "failurePolicy": "auto"`: true, `, "failurePolicy": "closed"`: false} {

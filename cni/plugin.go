@@ -70,15 +70,18 @@ func add(c *Config, req api.CNIRequest) error {
 	return err
 }
 
-// addOrJournal journals the attachment if the daemon is unavailable.
+// addOrJournal journals the attachment if the daemon is unavailable, unless the container is in quarantine.
 func addOrJournal(c *Config, req api.CNIRequest, why exemption) error {
 	ctx, cancel := whileResponsive(c)
 	defer cancel()
 	err := call(ctx, c, req)
-	if isUnavailable(err) {
-		return startWithoutRules(ctx, c, Pending{Request: req, Switch: why == bySwitch, Grace: why == byGrace}, err)
+	if !isUnavailable(err) {
+		return err
 	}
-	return err
+	if refusal := quarantineError(c, req, err); refusal != nil {
+		return refusal
+	}
+	return startWithoutRules(ctx, c, Pending{Request: req, Switch: why == bySwitch, Grace: why == byGrace}, err)
 }
 
 // addOrWait retries for a limited time while the daemon is unavailable and the emergency switch is off.

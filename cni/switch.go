@@ -6,6 +6,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/containernetworking/cni/pkg/types"
+
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/files/downtime"
 )
@@ -44,6 +46,16 @@ func (c *Config) effective() (*Config, exemption) {
 func (c *Config) IsOpen() bool {
 	effective, _ := c.effective()
 	return effective.Open
+}
+
+// quarantineError returns an error if a container must wait for the daemon because it is in quarantine. cause is why the
+// daemon is unavailable.
+func quarantineError(c *Config, req api.CNIRequest, cause error) error {
+	name := containerName(req)
+	if !downtime.Files(c.Socket).Quarantines().Cover(req.ContainerID, name) {
+		return nil
+	}
+	return fail(types.ErrTryAgainLater, nil, "%s: %v", unavailableSentence(cause, c.Timeout), downtime.QuarantineRefusal(name))
 }
 
 // containerName returns a name that the attempts to start one container share, although a pod gets a new ID for each.

@@ -10,6 +10,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/alert"
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/nodetest/fixture"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/auditing"
 	"github.com/bulkhead-firewall/bulkhead/internal/testkit/kernelprofile"
 	"github.com/bulkhead-firewall/bulkhead/policy/sign"
 )
@@ -67,6 +68,21 @@ func TestQuarantineOnOtherNodes(t *testing.T) {
 	c.quarantine(t, api.QuarantineRequest{Services: []string{"shop/web"}, Lift: true})
 	l.nodes[0].must(web.reaches(cart.v4, 8080))
 	l.nodes[2].must(replica.reaches(cart.v4, 8080))
+
+	// A node that has only received the orders names their authors.
+	eventually(t, "the history of the quarantine", func() error {
+		page, err := a.client.Records(ctx, api.RecordQuery{Kind: api.RecordChanges})
+		var authors []string
+		for _, change := range page.Changes {
+			if change.Cause == "quarantine" {
+				authors = append(authors, change.Who)
+			}
+		}
+		if user := auditing.OwnUser(); err != nil || !slices.Equal(authors, []string{user, user}) {
+			return fmt.Errorf("got the authors %q, %v; want %s twice", authors, err, user)
+		}
+		return nil
+	})
 
 	// The returning node has stored the quarantine, and must not bring it back.
 	l.start(1).awaitQuarantines(t)
@@ -163,5 +179,48 @@ func TestIncompleteQuarantine(t *testing.T) {
 	s, err := d.client.Status(ctx)
 	if err != nil || !strings.Contains(fmt.Sprint(s.Quarantines), "db-1 is not cut off completely") {
 		t.Errorf("status: got %q, %v", s.Quarantines, err)
+	}
+}
+
+// TestQuarantineOutlastsSwitchWithoutDaemon verifies that such a switch opens all other workloads.
+func TestQuarantineOutlastsSwitchWithoutDaemon(t *testing.T) {
+	t.Parallel()
+	n := newNode(t)
+	lines := []string{"defaultMode: enforce", "onDeny: Reject", "holder: " + n.holder()}
+	d, cart, bad := n.victim(lines...)
+	web := n.pod("web-1")
+	d.add(web)
+	d.apply("", api.File{Name: "cart.yaml", Data: fixture.CartOnly})
+	d.quarantine(t, api.QuarantineRequest{Services: []string{"shop/web"}})
+	d.kill()
+
+	if out, err := n.useSwitch(); err != nil || !strings.Contains(out, `"kept":1`) {
+		t.Fatalf("got %v: %s; want one workload that keeps its rules", err, out)
+	}
+	n.must(bad.reaches(cart.v4, 8080))
+	n.must(web.isDenied(cart.v4, 8080))
+	if list := n.files().Quarantines(); !list.Cover("new", "shop/web-2") || list.Cover(bad.id, "shop/bad-1") {
+		t.Errorf("the plugin reads %+v, want only the replicas of shop/web to wait", list)
+	}
+
+	d = n.start(lines...)
+	d.awaitSwitch(true)
+	n.must(web.isDenied(cart.v4, 8080))
+	eventually(t, "the open periods", func() error {
+		page, err := d.client.Records(ctx, api.RecordQuery{Kind: api.RecordProtection})
+		open := map[string]bool{}
+		for _, p := range page.Protection {
+			open[p.Workload] = open[p.Workload] || strings.Contains(p.Reason, "removed its rules")
+		}
+		if err != nil || !open["shop/cart-1"] || open["shop/web-1"] {
+			return fmt.Errorf("got %v, %v; want cart-1 and not web-1", open, err)
+		}
+		return nil
+	})
+
+	d.quarantine(t, api.QuarantineRequest{Services: []string{"shop/web"}, Lift: true})
+	n.must(web.reaches(cart.v4, 8080))
+	if list := n.files().Quarantines(); len(list) > 0 {
+		t.Errorf("after the lift, the plugin reads %+v", list)
 	}
 }

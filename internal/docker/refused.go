@@ -16,6 +16,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/bulkhead-firewall/bulkhead/internal/files/downtime"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/count"
 )
 
@@ -83,10 +84,16 @@ func StartAllRefused(ctx context.Context, dockerSocket, socket string, out io.Wr
 	})
 	r.all = true
 
+	quarantines := downtime.Files(socket).Quarantines()
+	r.waits = func(id string) bool {
+		c, _ := readContainer(r.dir(id)) // without its name, the ID decides
+		return quarantines.Cover(id, c.name())
+	}
+
 	for lastProgress := time.Now(); len(waiting) > 0 && time.Since(lastProgress) < stallWait; time.Sleep(passPause) {
 		err := r.pass(ctx)
 		before := len(waiting)
-		if waiting = notes(socket); len(waiting) < before {
+		if waiting = slices.DeleteFunc(notes(socket), r.waits); len(waiting) < before {
 			lastProgress = time.Now()
 		}
 		if err != nil {
@@ -95,6 +102,11 @@ func StartAllRefused(ctx context.Context, dockerSocket, socket string, out io.Wr
 		}
 	}
 
+	for _, id := range notes(socket) {
+		if c, err := readContainer(r.dir(id)); err == nil && r.waits(id) {
+			fmt.Fprintln(out, downtime.QuarantineRefusal(c.name()))
+		}
+	}
 	for _, id := range waiting {
 		name := id[:min(len(id), 12)]
 		if c, err := readContainer(r.dir(id)); err == nil {
@@ -124,6 +136,8 @@ type restarter struct {
 	dataRoot             string // set by pass
 	all                  bool   // see [StartAllRefused]
 
+	waits func(id string) bool // reports whether a container is left to bulkheadd; may be nil
+
 	mu      sync.Mutex
 	started func(name string)
 	failed  map[string]string // by name, why the last attempt failed
@@ -146,6 +160,9 @@ func (r *restarter) pass(ctx context.Context) error {
 		return err
 	}
 	r.dataRoot = active.DockerRootDir
+	if r.waits != nil {
+		ids = slices.DeleteFunc(ids, r.waits)
+	}
 	refused := map[string]container{}
 	for _, id := range ids {
 		if c, err := readContainer(r.dir(id)); err == nil {

@@ -81,7 +81,8 @@ func (n *Node) connectChanges() {
 		Overridden:     n.Kubernetes.Overridden,
 		NodeSees:       n.Dataplane.NodeSees,
 		Applied:        n.Tracing.Export,
-		Publishing:     n.Outage.FollowGrace,
+		Publishing:     n.Outage.Publishing,
+		Quarantined:    n.History.Quarantined,
 	})
 	n.Shadows.Connect(n.Query.ApplyJudged)
 	n.Desired.Subscribe(n.Alerting.RememberChange)

@@ -30,6 +30,7 @@ var elsewhere = []struct{ command, file, says string }{
 	{"bulkhead allow ID change:programs", "test/runtime/programs_test.go", `"change:programs"`},
 	{"bulkhead allow ci/", "test/protect/runner_test.go", "runners.md"},
 	{"bulkhead allow quickstart/", "test/runtime/quickstart_test.go", "quickstart-compose.md"},
+	{"bulkhead deny SERVICE change:programs", "test/runtime/programs_test.go", `"deny", "default/runner", "change:programs"`},
 	{"bulkhead explain quickstart/", "test/runtime/quickstart_test.go", "quickstart-compose.md"},
 	{"bulkhead exposure ci/", "test/protect/runner_test.go", "runners.md"},
 	{"bulkhead exposure quickstart/", "test/runtime/quickstart_test.go", "quickstart-compose.md"},

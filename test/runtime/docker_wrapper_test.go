@@ -119,6 +119,33 @@ func TestDockerRestartPolicy(t *testing.T) {
 	d.wantStates("running running exited exited", "web", "sidecar", "once", "stopped")
 }
 
+// TestDockerQuarantineUnderSwitch checks that only a container in quarantine waits for the daemon.
+func TestDockerQuarantineUnderSwitch(t *testing.T) {
+	t.Parallel()
+	d := newDocker(t)
+	d.useDefaultPaths()
+	d.plugin("install", "--failure-policy", "closed")
+	for _, name := range []string{"web", "web-admin"} {
+		d.docker("run", "-d", "--stop-signal", "KILL", "--name", name, "--restart", "always", "bb:1", "/bin/sleep", "1000")
+	}
+	d.mustBulkhead("quarantine", "default/web", "--yes")
+	d.stopDaemon()
+
+	d.mustBulkhead("mode", "--all", "learn")
+	d.docker("restart", "web-admin")
+	if out, err := d.try(d.argv("restart", "web")...); err == nil || !strings.Contains(out, "web is in quarantine") {
+		t.Errorf("restart in quarantine: %v: %s", err, out)
+	}
+	if out, ok := d.bulkhead("mode", "--all", "learn"); !ok || !strings.Contains(out, "web is in quarantine") {
+		t.Errorf("the switch does not name the container that it leaves stopped: %s", out)
+	}
+	d.wantStates("exited running", "web", "web-admin")
+
+	d.startDaemon()
+	d.wantStates("running running", "web", "web-admin")
+	d.wantStartSeen("web")
+}
+
 // listsHostNetwork checks that every container on the host network is listed, although they share a namespace.
 func (d *docker) listsHostNetwork(t *testing.T) {
 	for _, name := range []string{"host-a", "host-b"} {

@@ -124,8 +124,10 @@ func (b *Cluster) annotate(ctx context.Context, r api.QuarantineRequest) error {
 	if err != nil {
 		return err
 	}
+	who := b.kube.User(ctx)
 	byNamespace := map[string][]state.QuarantineOrder{}
 	for _, o := range orders {
+		o.Who = who
 		byNamespace[o.Namespace] = append(byNamespace[o.Namespace], o)
 		if !o.Lift || o.Kind != api.QuarantineOfService {
 			continue
@@ -133,8 +135,9 @@ func (b *Cluster) annotate(ctx context.Context, r api.QuarantineRequest) error {
 		for _, s := range b.servicesIn(ctx, o.Namespace) {
 			for _, pod := range s.Workloads {
 				if s.Name == o.String() {
-					target := state.QuarantineTarget{Kind: api.QuarantineOfWorkload, Namespace: o.Namespace, Name: pod}
-					byNamespace[o.Namespace] = append(byNamespace[o.Namespace], state.QuarantineOrder{QuarantineTarget: target, Lift: true})
+					lift := o
+					lift.Kind, lift.Name = api.QuarantineOfWorkload, pod
+					byNamespace[o.Namespace] = append(byNamespace[o.Namespace], lift)
 				}
 			}
 		}
@@ -158,14 +161,17 @@ func (b *Cluster) annotate(ctx context.Context, r api.QuarantineRequest) error {
 
 // patchQuarantines edits the annotation of one Namespace. It fails if that has changed since it was read. Tools such as
 // Argo CD and Flux do not own the key, so it is written even if they manage the Namespace.
+//
+// A lift first replaces its entry, so that the daemons learn its author. A second write then removes it.
 func (b *Cluster) patchQuarantines(ctx context.Context, namespace string, orders []state.QuarantineOrder, dryRun bool) error {
 	list, version, err := b.annotatedQuarantines(ctx, namespace)
 	if err != nil {
 		return err
 	}
 	for _, o := range orders {
+		before := len(list)
 		list = slices.DeleteFunc(list, func(old state.QuarantineOrder) bool { return old.QuarantineTarget == o.QuarantineTarget })
-		if !o.Lift {
+		if !o.Lift || len(list) < before {
 			list = append(list, o)
 		}
 	}
@@ -186,7 +192,11 @@ func (b *Cluster) patchQuarantines(ctx context.Context, namespace string, orders
 	if dryRun {
 		r.Query.Set("dryRun", metav1.DryRunAll)
 	}
-	return b.kube.Do(ctx, r, nil)
+	err = b.kube.Do(ctx, r, nil)
+	if err == nil && !dryRun && slices.ContainsFunc(list, func(o state.QuarantineOrder) bool { return o.Lift }) {
+		_ = b.patchQuarantines(ctx, namespace, nil, false) // after an error, the next change removes the lift
+	}
+	return err
 }
 
 // annotatedQuarantines returns the orders of a Namespace that apply now, and its resource version.

@@ -12,6 +12,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/count"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 )
 
@@ -73,6 +74,10 @@ func modeAfterSwitch(r api.ApplyResult, direct []directResult) api.ServiceMode {
 		} else if !d.ByDaemon && !d.Unused {
 			mode.Warnings = append(mode.Warnings, fmt.Sprintf("the daemon of %s does not answer, so all rules there were removed; "+
 				"containers start without rules, and the daemon keeps the switch when it returns", d.Node))
+		}
+		if d.Kept > 0 {
+			mode.Warnings = append(mode.Warnings, fmt.Sprintf("as an exception, %s keeps the rules of %s; only the daemon can lift a quarantine",
+				d.Node, count.Of(d.Kept, "quarantined workload", "quarantined workloads")))
 		}
 		mode.Nodes = append(slices.DeleteFunc(mode.Nodes, func(n api.NodeForce) bool { return n.Node == d.Node }), row)
 	}

@@ -1,5 +1,6 @@
 // Package downtime has the files through which the programs of a node work together while its daemon is down: the
-// emergency switch, the grace period, the starts that failed, and the settings that the switch needs if the configuration is broken.
+// emergency switch, the grace period, the quarantines, the starts that failed, and the settings that the switch needs if the
+// configuration is broken.
 //
 // The files lie beside the daemon's socket. They can make containers start without rules, so each counts only if root or
 // the reader wrote it, in this boot, and no daemon of an earlier release, which ignores it, has run since.
@@ -27,6 +28,8 @@ const (
 	settingsSuffix  = ".settings"
 	graceSuffix     = ".grace"
 	failedSuffix    = ".failed"
+
+	quarantinesSuffix = ".quarantines"
 )
 
 // heartbeatSlack is how long [Files.Beat] may take.
@@ -37,7 +40,7 @@ func (f Files) path(suffix string) string { return string(f) + suffix }
 // Beat records that a daemon is watching the rules. Daemons of all releases write the heartbeat, but only those that know
 // the other files renew them with it.
 func (f Files) Beat(now time.Time) error {
-	for _, suffix := range []string{requestSuffix, switchSuffix, settingsSuffix, graceSuffix} {
+	for _, suffix := range []string{requestSuffix, switchSuffix, settingsSuffix, graceSuffix, quarantinesSuffix} {
 		_ = os.Chtimes(f.path(suffix), now, now) // most of them do not exist
 	}
 	return os.WriteFile(f.path(heartbeatSuffix), []byte(now.Format(time.RFC3339)), 0o644)

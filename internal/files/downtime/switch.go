@@ -27,6 +27,7 @@ func (r Request) Removal() *Order { return cmp.Or(r.First, r.On) }
 type Outcome struct {
 	Node      string `json:"node"`
 	Workloads int    `json:"workloads"`           // that the command has opened
+	Kept      int    `json:"kept,omitempty"`      // workloads that stay in quarantine
 	ByDaemon  bool   `json:"byDaemon,omitempty"`  // the daemon answered after all
 	Unused    bool   `json:"unused,omitempty"`    // there was nothing to change
 	Clustered bool   `json:"clustered,omitempty"` // the node has peers, which only a daemon can notify

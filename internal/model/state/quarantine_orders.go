@@ -66,9 +66,10 @@ type QuarantineOrder struct {
 	QuarantineTarget
 	Since time.Time `json:"since,omitzero"`
 	Until time.Time `json:"until,omitzero"` // zero: until it is lifted
+	Who   string    `json:"who,omitempty"`
+	Lift  bool      `json:"lift,omitempty"`
 
 	Alert       string `json:"-"` // whose acknowledgement ends it
-	Lift        bool   `json:"-"`
 	InNamespace bool   `json:"-"` // it comes from an annotation
 }
 

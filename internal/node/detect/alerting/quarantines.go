@@ -56,10 +56,13 @@ func (am *Manager) endAcknowledgedQuarantines(ctx context.Context) {
 	})
 }
 
-// isLifted reports whether a response is a quarantine that a user has lifted.
-func (am *Manager) isLifted(r *activeResponse) bool {
+// liftedBy reports whether a response is a quarantine that a user has lifted, and names the user.
+func (am *Manager) liftedBy(r *activeResponse) (who string, lifted bool) {
 	w := am.index.View().Workload(r.Workload)
-	return r.Do == config.DoQuarantine && w != nil && am.desired.QuarantineLifted(w, r.Began)
+	if r.Do != config.DoQuarantine || w == nil {
+		return "", false
+	}
+	return am.desired.QuarantineLifted(w, r.Began)
 }
 
 // awaitQuarantine waits for the rules of a workload, and returns why they do not cut it off, or "".

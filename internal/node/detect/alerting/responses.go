@@ -1,6 +1,7 @@
 package alerting
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -13,6 +14,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/dataplane"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/config"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/routine"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/store"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -106,7 +108,7 @@ func (am *Manager) RunResponses(ctx context.Context) error {
 func (am *Manager) endResponses(ctx context.Context, list []alert.Alert) {
 	now := am.now()
 	for _, r := range slices.Clone(am.responses.active) {
-		if !r.expired(now) && !slices.ContainsFunc(list, r.acknowledgedIn) && !am.isLifted(&r) {
+		if _, lifted := am.liftedBy(&r); !lifted && !r.expired(now) && !slices.ContainsFunc(list, r.acknowledgedIn) {
 			continue
 		}
 		text, err := am.endResponse(ctx, &r)
@@ -132,7 +134,8 @@ func (am *Manager) endResponse(ctx context.Context, r *activeResponse) (string, 
 		}
 		return "the capture ended", nil
 	}
-	am.setQuarantine(r.Workload, nil)
+	who, _ := am.liftedBy(r)
+	am.setQuarantine(cmp.Or(who, store.DaemonAuthor), r.Workload, nil)
 	return "the quarantine ended", nil
 }
 
@@ -231,7 +234,7 @@ func (am *Manager) quarantineWorkload(ctx context.Context, r *activeResponse, w 
 	if err != nil {
 		return "", false, err
 	}
-	am.setQuarantine(w.ID(), set)
+	am.setQuarantine(store.DaemonAuthor, w.ID(), set)
 	if problem := am.awaitQuarantine(ctx, w); problem != "" {
 		return fmt.Sprintf("the quarantine of %s is incomplete (%s), and is set", w, problem), true, nil
 	}
@@ -244,7 +247,7 @@ func quarantineReason(alert string, until time.Time) string {
 }
 
 // setQuarantine confines a workload to set, or releases it if set is nil.
-func (am *Manager) setQuarantine(id string, set *policy.Set) {
-	am.desired.Quarantine(id, set)
+func (am *Manager) setQuarantine(who, id string, set *policy.Set) {
+	am.desired.QuarantineBy(who, id, set)
 	am.dataplane.ReconcileAll("quarantine") // the guards of other workloads must now protect it
 }

@@ -34,10 +34,11 @@ func (m *Monitor) openGrace() {
 	}
 }
 
-// FollowGrace is [desired.Hooks.Publishing].
-func (m *Monitor) FollowGrace(next *desired.Snapshot) {
+// Publishing is [desired.Hooks.Publishing].
+func (m *Monitor) Publishing(next *desired.Snapshot) {
 	enforces := next.MayEnforce()
 	m.updateGrace(func(t *grace) { t.enforces = enforces })
+	m.followQuarantines(next)
 }
 
 // StateLost ends the grace period until the next start.

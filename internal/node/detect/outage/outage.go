@@ -40,8 +40,9 @@ type Monitor struct {
 	switchOn *bool            // as it is in the file; nil if that is not known
 	excused  period           // the latest one in which the switch let containers start without rules
 
-	standing standing
-	grace    grace
+	standing    standing
+	grace       grace
+	quarantines quarantines
 
 	mu     sync.Mutex
 	absent map[string]*absence // by node
@@ -93,6 +94,7 @@ func (m *Monitor) Run(ctx context.Context) error {
 		m.mirrorSwitch()
 		m.checkSwitch(false)
 		m.ConfirmGrace()
+		m.renewQuarantines()
 		m.forgetFailedStarts()
 		m.checkNodes()
 		m.closeEnded()

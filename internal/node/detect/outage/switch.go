@@ -34,7 +34,8 @@ func (m *Monitor) Open() {
 	if m.request.Lift != nil {
 		m.excused.until = m.request.Lift.Time
 	}
-	if err := errors.Join(m.files.RemoveStale(), m.files.PutSettings(uninstall.SettingsOf(m.env.Config))); err != nil {
+	restoreErr := m.files.RestoreQuarantines(m.env.Config.StateDir) // before the settings, which show that a daemon has run
+	if err := errors.Join(restoreErr, m.files.RemoveStale(), m.files.PutSettings(uninstall.SettingsOf(m.env.Config))); err != nil {
 		m.env.Log.Warn("the emergency switch may not work without the daemon", "err", err)
 	}
 }
@@ -94,6 +95,7 @@ func (m *Monitor) applyOrder(ctx context.Context, o *downtime.Order, r api.Apply
 // so that a daemon that keeps crashing does not lose it.
 func (m *Monitor) Returned() {
 	m.mirrorSwitch()
+	m.beginQuarantines()
 	if err := m.files.Finish(m.request); err != nil {
 		m.env.Log.Error("the request of the emergency switch is not removed", "err", err)
 	}

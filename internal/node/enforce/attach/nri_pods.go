@@ -99,7 +99,8 @@ func (p *nriPods) Admit(ctx context.Context, pod nri.Pod) error {
 	name := pod.Namespace + "/" + pod.Name
 	noteStart := func(err error) { p.work.Go(func() { downtime.Files(h.cfg.Socket).NoteStart(name, err) }) }
 	inGrace := h.inGrace()
-	failsClosed := p.FailsClosed() && !inGrace
+	quarantined := downtime.Files(h.cfg.Socket).Quarantines().Cover(pod.ID, name)
+	failsClosed := p.FailsClosed() && !inGrace || quarantined
 	err := apirow.Errorf(api.NotReady, "its rules were not active in time")
 	if routine.Wait(ctx, job.done) && p.life.Err() == nil {
 		err = job.err
@@ -117,7 +118,9 @@ func (p *nriPods) Admit(ctx context.Context, pod nri.Pod) error {
 		p.work.Go(func() { h.log.Warn(event, "workload", name, "err", err) })
 		noteStart(err)
 		remedy := "try again later"
-		if api.HasCode(err, api.NotReady) {
+		if quarantined {
+			remedy = downtime.QuarantineRefusal(name).Error()
+		} else if api.HasCode(err, api.NotReady) {
 			remedy += ", or allow all traffic with the emergency switch: kubectl bulkhead mode --all learn"
 		}
 		return fmt.Errorf("bulkheadd: pod %s would start without its rules: %w; %s", name, err, remedy)

@@ -13,6 +13,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/config"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/routine"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/store"
 )
 
 // Like a mode, a quarantine that a user sets comes from a command or from a Namespace, and every node knows it. Like the
@@ -42,7 +43,7 @@ func (q *quarantines) init() {
 // OrderQuarantines sets or lifts quarantines on all nodes. signed is the document of the only order, or nil. It does not
 // wait for the workloads. After an error, nothing is changed; a warning means that the orders are not stored.
 func (st *State) OrderQuarantines(ctx context.Context, orders []state.QuarantineOrder, signed []byte) (warnings []string, err error) {
-	records, err := st.publishQuarantines(orders, signed)
+	records, err := st.publishQuarantines(orders, signed, st.audit.Entry(ctx, "").Who)
 	if err != nil {
 		return nil, err
 	}
@@ -53,7 +54,7 @@ func (st *State) OrderQuarantines(ctx context.Context, orders []state.Quarantine
 	return warnings, nil
 }
 
-func (st *State) publishQuarantines(orders []state.QuarantineOrder, signed []byte) (records []quarantineRecord, err error) {
+func (st *State) publishQuarantines(orders []state.QuarantineOrder, signed []byte, who string) (records []quarantineRecord, err error) {
 	q := &st.quarantines
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -68,6 +69,7 @@ func (st *State) publishQuarantines(orders []state.QuarantineOrder, signed []byt
 		if applying[o.Key()] = true; !o.Lift && len(applying) > state.MaxQuarantines {
 			return nil, api.Errorf(api.BadRequest, "more than %d quarantines; lift some, or quarantine whole services", state.MaxQuarantines)
 		}
+		o.Who = who
 		rec, err := st.draftQuarantineLocked(o, signed)
 		if err != nil {
 			return nil, err
@@ -85,7 +87,7 @@ func (st *State) EndAlertQuarantines(ctx context.Context, acknowledged func(stat
 	var lifts []quarantineRecord
 	for _, rec := range q.commands {
 		if rec.order.Alert != "" && rec.order.AppliesAt(st.now()) && !st.Signing.refuses() && acknowledged(rec.order) {
-			lifts = append(lifts, rec.lifted())
+			lifts = append(lifts, rec.lifted(st.audit.Entry(ctx, "").Who))
 		}
 	}
 	st.putQuarantinesLocked(lifts)
@@ -97,19 +99,27 @@ func (st *State) EndAlertQuarantines(ctx context.Context, acknowledged func(stat
 	}
 }
 
-// putQuarantinesLocked makes local writes current, and sends them to the cluster.
+// putQuarantinesLocked makes the local writes of one author current, and sends them to the cluster.
 func (st *State) putQuarantinesLocked(records []quarantineRecord) {
 	if len(records) == 0 {
 		return
 	}
+	st.adoptQuarantinesLocked(records)
 	var writes []gossip.Record
 	for _, rec := range records {
-		st.quarantines.commands[rec.Key] = rec
 		writes = append(writes, rec.Record)
 	}
-	st.quarantines.unstored = true
-	st.refreshQuarantinesLocked()
 	st.hooks.Replicator.Publish(writes)
+}
+
+// adoptQuarantinesLocked makes some records of one author current.
+func (st *State) adoptQuarantinesLocked(records []quarantineRecord) {
+	st.refreshQuarantinesLocked(store.DaemonAuthor) // an expiry is not that author's change
+	for _, rec := range records {
+		st.quarantines.commands[rec.Key] = rec
+	}
+	st.quarantines.unstored = true
+	st.refreshQuarantinesLocked(records[0].order.Who)
 }
 
 func (st *State) auditQuarantines(ctx context.Context, records []quarantineRecord) {
@@ -132,32 +142,38 @@ func (st *State) SetNamespaceQuarantines(namespace, annotation string) {
 	q := &st.quarantines
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	switch {
-	case err != nil || len(list)+len(q.namespaces[namespace]) == 0:
+	before := q.namespaces[namespace]
+	if err != nil || len(list)+len(before) == 0 {
 		return
-	case len(list) == 0:
-		delete(q.namespaces, namespace)
-	default:
-		q.namespaces[namespace] = list
 	}
-	st.refreshQuarantinesLocked()
+
+	who := "" // an entry that another tool has removed leaves no author
+	if i := slices.IndexFunc(list, func(o state.QuarantineOrder) bool { return !slices.Contains(before, o) }); i >= 0 {
+		who = list[i].Who
+	}
+	st.refreshQuarantinesLocked(store.DaemonAuthor) // an expiry is not that author's change
+	if q.namespaces[namespace] = list; len(list) == 0 {
+		delete(q.namespaces, namespace)
+	}
+	st.refreshQuarantinesLocked(who)
 }
 
-// QuarantineLifted reports whether a command has lifted the quarantines of a workload after a time.
-func (st *State) QuarantineLifted(w *identity.Workload, after time.Time) bool {
+// QuarantineLifted reports whether a command has lifted the quarantines of a workload after a time, and whose it was.
+func (st *State) QuarantineLifted(w *identity.Workload, after time.Time) (who string, lifted bool) {
 	q := &st.quarantines
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	for _, rec := range q.commands {
 		if rec.order.Lift && rec.order.Covers(w) && rec.order.Since.After(after) {
-			return true
+			return rec.order.Who, true
 		}
 	}
-	return false
+	return "", false
 }
 
 // refreshQuarantinesLocked publishes the orders that apply now, and forgets those that no response can have outlasted.
-func (st *State) refreshQuarantinesLocked() {
+// who is the author of the difference.
+func (st *State) refreshQuarantinesLocked(who string) {
 	q, now := &st.quarantines, st.now()
 	maps.DeleteFunc(q.commands, func(_ string, rec quarantineRecord) bool {
 		earlier := now.Add(-config.MaxResponse)
@@ -173,7 +189,7 @@ func (st *State) refreshQuarantinesLocked() {
 	current := st.current.Load().Ordered
 	next := current.Next(list)
 	if next != current {
-		st.swapSnapshot(func(s *Snapshot) { s.Ordered = next })
+		st.swapQuarantines(who, func(s *Snapshot) { s.Ordered = next })
 	}
 	if next != current || q.unstored {
 		routine.Wake(q.changed)
@@ -184,7 +200,7 @@ func (st *State) refreshQuarantinesLocked() {
 func (st *State) expireQuarantines() {
 	st.quarantines.mu.Lock()
 	defer st.quarantines.mu.Unlock()
-	st.refreshQuarantinesLocked()
+	st.refreshQuarantinesLocked(store.DaemonAuthor)
 }
 
 // routineQuarantines passes changed quarantines to the workloads and to the store until ctx ends.

@@ -1,8 +1,11 @@
 package desired
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
@@ -13,7 +16,7 @@ import (
 )
 
 // ClassQuarantine is the class of the replicated keys of quarantines. The key is [state.QuarantineOrder.Key], and the
-// value is the order's document. A lift is a document too, because a deletion cannot be signed and would be forgotten.
+// value is a quarantineValue. A lift has one too, because a deletion cannot be signed and would be forgotten.
 // Earlier releases pass these records on, and ignore them.
 const ClassQuarantine = "quarantine"
 
@@ -26,8 +29,24 @@ type quarantineRecord struct {
 	order state.QuarantineOrder
 }
 
+// quarantineValue is the document of an order with its author, whom a signature does not cover.
+type quarantineValue struct {
+	Document string `json:"document"`
+	Who      string `json:"who"`
+}
+
+func encodeQuarantine(document []byte, who string) []byte {
+	value, _ := json.Marshal(quarantineValue{string(document), who}) // it has only strings
+	return value
+}
+
 func readQuarantine(rec gossip.Record) (quarantineRecord, *sign.Document, error) {
-	d, err := sign.Open(rec.Value)
+	var value quarantineValue
+	var d *sign.Document
+	err := json.Unmarshal(rec.Value, &value)
+	if err == nil {
+		d, err = sign.Open([]byte(value.Document))
+	}
 	if err != nil {
 		return quarantineRecord{}, nil, fmt.Errorf("quarantine %s: %w", rec.Key, err)
 	}
@@ -38,7 +57,7 @@ func readQuarantine(rec gossip.Record) (quarantineRecord, *sign.Document, error)
 	if err != nil {
 		return quarantineRecord{}, nil, fmt.Errorf("quarantine %s: %w", rec.Key, err)
 	}
-	o.Since = rec.Time.Time()
+	o.Since, o.Who = rec.Time.Time(), value.Who
 	return quarantineRecord{rec, o}, d, nil
 }
 
@@ -53,19 +72,20 @@ func (s signing) checkQuarantine(rec gossip.Record) (rank uint64, err error) {
 
 // lifted returns the record that ends a quarantine. It is only one tick later, so any node can write it without replacing
 // an order that it has not received.
-func (r quarantineRecord) lifted() quarantineRecord {
-	r.order.Lift, r.order.Until = true, time.Time{}
+func (r quarantineRecord) lifted(who string) quarantineRecord {
+	r.order.Lift, r.order.Until, r.order.Who = true, time.Time{}, who
 	r.Time++
-	r.Value = r.order.Document().Text()
+	r.Value = encodeQuarantine(r.order.Document().Text(), who)
 	return r
 }
 
 // draftQuarantineLocked returns the record for an order, without publishing it. signed is its document, or nil.
 func (st *State) draftQuarantineLocked(o state.QuarantineOrder, signed []byte) (quarantineRecord, error) {
-	rec := gossip.Record{Class: ClassQuarantine, Key: o.Key(), Node: st.cfg.Node, Value: signed}
+	document := signed
 	if signed == nil {
-		rec.Value = o.Document().Text()
+		document = o.Document().Text()
 	}
+	rec := gossip.Record{Class: ClassQuarantine, Key: o.Key(), Node: st.cfg.Node, Value: encodeQuarantine(document, o.Who)}
 
 	var err error
 	after := st.quarantines.commands[rec.Key].Time
@@ -103,18 +123,27 @@ func (st *State) FollowQuarantines() {
 	q := &st.quarantines
 	q.mu.Lock()
 	defer q.mu.Unlock()
+	sets, lifts := map[string][]quarantineRecord{}, map[string][]quarantineRecord{} // by author
 	if keys := st.replicated().keys; keys != nil {
 		for _, rec := range keys.List(ClassQuarantine) {
 			if own := q.commands[rec.Key]; own.Time == rec.Time && own.Node == rec.Node {
 				continue
 			}
-			if read, _, err := readQuarantine(rec); err == nil { // gossip has checked it
-				q.commands[rec.Key] = read
-				q.unstored = true
+			switch read, _, err := readQuarantine(rec); {
+			case err != nil: // gossip has checked it
+			case read.order.Lift:
+				lifts[read.order.Who] = append(lifts[read.order.Who], read)
+			default:
+				sets[read.order.Who] = append(sets[read.order.Who], read)
 			}
 		}
 	}
-	st.refreshQuarantinesLocked()
+
+	// The lifts come last, so that a target that has another order by now is not released in between.
+	for _, records := range slices.AppendSeq(slices.Collect(maps.Values(sets)), maps.Values(lifts)) {
+		st.adoptQuarantinesLocked(records)
+	}
+	st.refreshQuarantinesLocked(store.DaemonAuthor)
 }
 
 // restoreQuarantines loads the stored records, and publishes those that the cluster lacks.

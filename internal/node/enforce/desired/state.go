@@ -100,6 +100,8 @@ type Hooks struct {
 	// Publishing, if set, is called before a snapshot becomes current, unless only the emergency switch was turned on. It
 	// must not call the State.
 	Publishing func(*Snapshot)
+	// Quarantined, if set, is called after quarantines have changed. The snapshots may have old identities.
+	Quarantined func(who string, before, after *Snapshot)
 }
 
 // Dataplane applies the current snapshot to the local workloads.

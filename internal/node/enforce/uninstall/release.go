@@ -42,17 +42,18 @@ func Release(cfg config.Config, paths []string, out io.Writer) error {
 
 func releaseAll(cfg config.Config, paths []string, out io.Writer) error {
 	list, errs := managedNamespaces(cfg, paths)
-	_, err := releaseFound(list, out)
+	_, err := releaseFound(list, nil, out)
 	return errors.Join(append(errs, err)...)
 }
 
-// releaseFound removes the rules of namespaces and of the node, and returns the number of workloads that had some.
-func releaseFound(list []*managedNamespace, out io.Writer) (released int, err error) {
+// releaseFound removes the rules of namespaces and of the node, and returns the number of workloads that had some. It
+// keeps the guards of some host interfaces.
+func releaseFound(list []*managedNamespace, keep map[string]bool, out io.Writer) (released int, err error) {
 	var errs []error
 	var guards []string
 	for _, c := range list {
 		if c.isNode {
-			swept, err := sweepHeldGuards(c.owner)
+			swept, err := sweepHeldGuards(c.owner, keep)
 			guards = swept
 			errs = append(errs, err, c.holder.Drop(holder.NodeKey), c.close())
 			continue
@@ -71,7 +72,7 @@ func releaseFound(list []*managedNamespace, out io.Writer) (released int, err er
 		}
 	}
 
-	unowned, err := firewall.SweepGuards(nil)
+	unowned, err := firewall.SweepGuards(keep)
 	guards = append(guards, unowned...)
 	errs = append(errs, err)
 	fmt.Fprintf(out, "%s and %s released; nothing is enforced on this node until bulkheadd starts again\n",
@@ -80,13 +81,13 @@ func releaseFound(list []*managedNamespace, out io.Writer) (released int, err er
 }
 
 // sweepHeldGuards deletes the node's tables through the socket that owns them, of which a second holder may have a copy.
-func sweepHeldGuards(owner *os.File) ([]string, error) {
+func sweepHeldGuards(owner *os.File, keep map[string]bool) ([]string, error) {
 	guards, err := firewall.ResumeGuards(owner)
 	if err != nil {
 		return nil, err
 	}
 	defer guards.Close()
-	return guards.Sweep(nil)
+	return guards.Sweep(keep)
 }
 
 // managedNamespace is a namespace with Bulkhead's rules.
@@ -97,6 +98,8 @@ type managedNamespace struct {
 	owner  *os.File // the socket from the holder, or nil
 	holder *holder.Client
 	isNode bool // owner owns the tables on the node
+
+	record store.Workload // zero if the store does not have it
 }
 
 func (c *managedNamespace) close() error {
@@ -161,8 +164,12 @@ func (s *namespaceSearch) addStored(cfg config.Config) {
 		if !store.SameBoot(r.Boot) {
 			continue
 		}
-		if ns, err := netns.Open(r.NetNS); err == nil { // otherwise the container has ended
-			s.add(r.Namespace+"/"+r.Name, ns, r.Cookie)
+		ns, err := netns.Open(r.NetNS)
+		if err != nil { // the container has ended
+			continue
+		}
+		if managed := s.add(r.Namespace+"/"+r.Name, ns, r.Cookie); managed != nil && managed.cookie == r.Cookie {
+			managed.record = r
 		}
 	}
 }

@@ -36,7 +36,8 @@ const (
 )
 
 // Switch turns the emergency switch of one node on or off, whether or not its daemon works. Without a daemon, it removes
-// the rules, and leaves a request that lets containers start and that the next daemon applies.
+// the rules of all workloads that are not in quarantine, and leaves a request that lets containers start and that the
+// next daemon applies.
 //
 // Only root can do that, locally or through pods/exec in Bulkhead's namespace. Both can also call the daemon.
 type Switch struct {
@@ -87,7 +88,7 @@ func (s Switch) Run(ctx context.Context) (downtime.Outcome, error) {
 		request.Lift = order
 		return out, files.PutRequest(request)
 	}
-	out.Workloads, err = s.open(settings, downtime.Request{On: order, First: request.Removal()})
+	out.Workloads, out.Kept, err = s.open(settings, downtime.Request{On: order, First: request.Removal()})
 	if settings.Docker != "" {
 		out.NotStarted = docker.StartAllRefused(ctx, settings.Docker, s.Config.Socket, s.Progress)
 	}
@@ -151,15 +152,16 @@ func (t onBehalf) RoundTrip(r *http.Request) (*http.Response, error) {
 	return (&http.Transport{DialContext: dial, DisableKeepAlives: true}).RoundTrip(r)
 }
 
-// open removes the rules, and returns the number of workloads that had some.
-func (s Switch) open(settings downtime.Settings, request downtime.Request) (int, error) {
+// open removes the rules, and returns the number of workloads that had some, and of those that stay in quarantine.
+func (s Switch) open(settings downtime.Settings, request downtime.Request) (released, kept int, err error) {
 	// The store is left alone: a frozen daemon has its lock, and it may be what crashes a daemon.
 	cfg := config.Config{Socket: s.Config.Socket, Holder: settings.Holder}
 	leaveRequest := func() error {
 		return errors.Join(store.CopiesBeside(cfg.Socket).MarkReleased(), downtime.Files(cfg.Socket).PutRequest(request))
 	}
 
-	// The request comes first, so that a daemon that starts from now on enforces nothing.
+	// The request comes first, so that a daemon that starts from now on enforces nothing. Only the quarantines precede it.
+	restoreErr := downtime.Files(cfg.Socket).RestoreQuarantines(s.Config.StateDir)
 	_ = leaveRequest() // the second call reports the error
 	list, errs := managedNamespaces(cfg, nil)
 	unlock, err := server.Alone(cfg.Socket)
@@ -170,10 +172,28 @@ func (s Switch) open(settings downtime.Settings, request downtime.Request) (int,
 	if err == nil {
 		defer unlock()
 	}
-	released, err := releaseFound(list, io.Discard)
+	others, guards := withoutQuarantined(list, downtime.Files(cfg.Socket).Quarantines())
+	released, err = releaseFound(others, guards, io.Discard)
 
 	// A daemon that has started meanwhile has lost its tables. It restarts when it finds the second request.
-	return released, errors.Join(append(errs, err, leaveRequest())...)
+	return released, len(list) - len(others), errors.Join(append(errs, restoreErr, err, leaveRequest())...)
+}
+
+// withoutQuarantined closes the namespaces that are in quarantine. It returns the others, and the host interfaces whose
+// guards must stay.
+func withoutQuarantined(list []*managedNamespace, quarantines downtime.Quarantines) (others []*managedNamespace, guards map[string]bool) {
+	guards = map[string]bool{}
+	for _, n := range list {
+		if !quarantines.Cover(n.record.ID, "") { // a name could also be that of a workload with ordinary rules
+			others = append(others, n)
+			continue
+		}
+		for _, ifc := range n.record.Interfaces {
+			guards[ifc.Host] = ifc.Host != ""
+		}
+		_ = n.close() // nothing was written
+	}
+	return others, guards
 }
 
 // holderHasAll reports whether every table can be deleted through a socket from the holder.

@@ -56,25 +56,28 @@ func (r *Recorder) AddChange(row api.RecordedChange, before, after *desired.Snap
 
 // overrides are the parts of the desired state that change without a plan, as they were last seen.
 type overrides struct {
-	known       bool
-	quarantines state.Quarantines
-	ordered     *state.Ordered
-	expired     time.Time // rules were expired up to this time
+	known   bool      // the stored state has been restored
+	expired time.Time // rules were expired up to this time
 }
 
-// followOverridesLocked records quarantines and the expiry of rules.
-func (r *Recorder) followOverridesLocked(now time.Time) {
+// Quarantined records a change of quarantines, unless it only restores the stored ones.
+func (r *Recorder) Quarantined(who string, before, after *desired.Snapshot) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.overrides.known {
+		view := r.env.Index.View()
+		r.addChangeLocked(api.RecordedChange{Time: r.now(), Cause: "quarantine", Who: who}, before.At(view), after.At(view))
+	}
+}
+
+// followOverridesLocked records the expiry of rules.
+func (r *Recorder) followOverridesLocked() {
 	s, last := r.desired.Snapshot(), r.overrides
-	r.overrides = overrides{true, s.Quarantines, s.Ordered, s.Policies.Time}
+	r.overrides = overrides{true, s.Policies.Time}
 	if !last.known {
 		return
 	}
 
-	if !maps.Equal(last.quarantines, s.Quarantines) || !maps.Equal(last.ordered.Sets(), s.Ordered.Sets()) {
-		before := *s
-		before.Quarantines, before.Ordered = last.quarantines, last.ordered
-		r.addChangeLocked(api.RecordedChange{Time: now, Cause: "quarantine"}, &before, s)
-	}
 	if ended := s.Policies.Ended(s.Policies.Time); ended > s.Policies.Ended(last.expired) {
 		x := s.Policies.Expiries[ended-1]
 		wasActive := s.Policies.ByRef[x.PolicyRef].Applied.Before(x.At)

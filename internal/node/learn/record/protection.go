@@ -58,7 +58,7 @@ func (r *Recorder) Confirm(id string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	now := r.followClockLocked()
-	r.followOverridesLocked(now)
+	r.followOverridesLocked()
 	me := r.env.Index.View().Workload(id)
 	confirmed, attached := r.hooks.Rules(id) // under the lock, so that an older result cannot replace a newer one
 	w := r.workloads[id]
@@ -183,7 +183,8 @@ func (r *Recorder) unwrittenPeriodsLocked(now time.Time) []api.ProtectionPeriod 
 // pollWorkloads finds the changes that raise no event: lost records, rules that lag, and pods without rules.
 func (r *Recorder) pollWorkloads() {
 	r.mu.Lock()
-	r.followOverridesLocked(r.followClockLocked())
+	r.followClockLocked()
+	r.followOverridesLocked()
 	ids := slices.Collect(maps.Keys(r.workloads))
 	r.mu.Unlock()
 

@@ -62,10 +62,11 @@ type Recorder struct {
 	progress  Progress
 
 	// These serve the start.
-	stored  transition      // to the state that the store had
-	written *time.Time      // earlier daemons have written the calls before it; nil until the files are loaded
-	late    []lateCall      // that arrived before then
-	removal *downtime.Order // see RulesRemoved
+	stored  transition           // to the state that the store had
+	written *time.Time           // earlier daemons have written the calls before it; nil until the files are loaded
+	late    []lateCall           // that arrived before then
+	removal *downtime.Order      // see RulesRemoved
+	kept    downtime.Quarantines // by that removal
 }
 
 // Stream has rows of one kind.

@@ -69,7 +69,7 @@ func TestChangesAndProtection(t *testing.T) {
 	r.at(40).Desired.Quarantine("db-1", set)
 	r.History.Confirm("db-1")
 	r.at(41).call(80, policy.Deny)
-	r.at(50).Desired.Quarantine("db-1", nil)
+	r.at(50).Desired.QuarantineBy("alice", "db-1", nil)
 	r.History.Confirm("db-1")
 	r.at(3700).History.Flush(true)
 
@@ -83,6 +83,9 @@ func TestChangesAndProtection(t *testing.T) {
 		"20-30 enforced enforce", // a new period, because the rule admits any client
 		"30-40 open learn", "40-50 enforced enforce", "50-3800 open learn")
 	r.want(api.RecordCalls, "41-41 80 deny x1 shop/quarantine since 40")
+	if changes := r.read(api.RecordQuery{Kind: api.RecordChanges}).Changes; changes[3].Who != "bulkheadd" || changes[4].Who != "alice" {
+		t.Errorf("the quarantine was set by %q and ended by %q, want bulkheadd and alice", changes[3].Who, changes[4].Who)
+	}
 	if e := r.read(api.RecordQuery{Kind: api.RecordChanges, Texts: true}).Changes[1].Edits[0]; !strings.Contains(e.Before, "ingress: []") || !strings.Contains(e.After, "port: 80") {
 		t.Errorf("the edit lacks its texts: %+v", e)
 	}

@@ -10,17 +10,18 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// Without a daemon, the emergency switch removes all rules of the node, and only the next daemon restores them. That part
-// of the downtime is not unknown, but open.
+// Without a daemon, the emergency switch removes the rules of all workloads that are not in quarantine, and only the next
+// daemon restores them. That part of the downtime is not unknown, but open.
 
 // causeRemoval is the cause of such a change.
 const causeRemoval = "rules removed"
 
 // RulesRemoved notes a use of the switch that preceded this daemon. Call it before Run.
 func (r *Recorder) RulesRemoved(by downtime.Order) {
+	kept := downtime.Files(r.env.Config.Socket).Quarantines()
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.removal = &by
+	r.removal, r.kept = &by, kept
 }
 
 // recordRemoval records the change, and an open period for the workloads of the previous daemon and of this one. If it is
@@ -50,6 +51,12 @@ func (r *Recorder) recordRemoval(previous checkpoint) {
 	for _, p := range previous.lastPeriods() {
 		open[p.Workload] = api.ProtectionPeriod{Time: at, Workload: p.Workload, Service: p.Service}
 		enforced[p.Workload] = p.Status == api.ProtectionEnforced
+	}
+
+	for _, w := range r.workloads {
+		if r.kept.Cover(w.identity.ID, "") {
+			delete(open, w.period.Workload)
+		}
 	}
 
 	for _, name := range slices.Sorted(maps.Keys(open)) {
