@@ -201,13 +201,19 @@ const manyRows = `INSERT INTO bulkhead_input SELECT concat(
  '","serverIP":"192.0.2.2","protocol":"TCP","port":5432,"verdict":"allow","rule":"shop/all ingress[0]","count":1,"event":"birth",',
  '"mode":"enforce","policies":"shop/all","last":"', replaceOne(toString(t), ' ', 'T'), 'Z"}') FROM numbers(10000000)`
 
+// sparseRows inserts a call for every fifth day before a time. Each lasts for three days.
+const sparseRows = `INSERT INTO bulkhead_input SELECT concat(
+ '{"id":"rare', toString(number), '","kind":"calls","time":"', replaceOne(toString(toDateTime(%d - (number + 1) * 432000) AS t), ' ', 'T'),
+ 'Z","direction":"ingress","node":"gone0","client":"shop/s0","server":"shop/rare","protocol":"TCP","port":5432,"verdict":"allow",',
+ '"count":1,"last":"', replaceOne(toString(t + 259200), ' ', 'T'), 'Z"}') FROM numbers(10)`
+
 // TestClickHouseAtScale reads one service from ten million rows, which are older than the node's own history.
 func TestClickHouseAtScale(t *testing.T) {
 	c := withStore(t, 1, "")
 	end := time.Now().Add(-time.Hour).Truncate(time.Second)
 	c.answers(fmt.Sprintf(manyRows, end.Unix()), "")
 	c.answers(fmt.Sprintf(`INSERT INTO bulkhead_input VALUES ('{"id":"p","kind":"protection","time":"%s","last":"%s","node":"gone0","service":"shop/s42"}')`,
-		end.Add(-time.Minute).UTC().Format(time.RFC3339), end.UTC().Format(time.RFC3339)), "")
+		end.AddDate(0, 0, -10).UTC().Format(time.RFC3339), end.UTC().Format(time.RFC3339)), "")
 
 	c.answers("SELECT count() = 0 FROM system.merges", "1") // they would take the CPU from the measured queries
 
@@ -230,10 +236,11 @@ func TestClickHouseAtScale(t *testing.T) {
 		return used
 	}
 	var peaks []int
-	for _, days := range []int{1, 10} {
+	for _, period := range []struct{ days, ago int }{{1, 0}, {1, 9}, {10, 0}} {
+		days, end := period.days, end.AddDate(0, 0, -period.ago)
 		since, want := end.AddDate(0, 0, -days).Add(time.Second), 20_000*days
 		before, began := cpu(), time.Now()
-		rows, _ := c.calls(api.RecordQuery{Since: since, Service: "shop/s42"})
+		rows, _ := c.calls(api.RecordQuery{Since: since, Until: end, Service: "shop/s42"})
 		listed := time.Now()
 		x, err := past.ExposureOf(t.Context(), c.API("n1").Records, past.Selection{Since: since, Until: end, Service: "shop/s42",
 			Includes: func(s string) bool { return s == "shop/s42" }})
@@ -257,8 +264,17 @@ func TestClickHouseAtScale(t *testing.T) {
 			t.Error("one day takes longer than five seconds")
 		}
 	}
-	if peaks[1] > peaks[0]*3/2 {
-		t.Errorf("the peak grows from %d to %d MiB", peaks[0], peaks[1])
+	if peaks[2] > peaks[0]*3/2 {
+		t.Errorf("the peak grows from %d to %d MiB", peaks[0], peaks[2])
+	}
+
+	// The pages of a sparse service need wider windows, in both directions.
+	c.answers(fmt.Sprintf(sparseRows, end.Unix()), "")
+	for _, newest := range []bool{false, true} {
+		rows, _ := c.calls(api.RecordQuery{Since: end.AddDate(0, 0, -60), Service: "shop/rare", Limit: 3, Newest: newest})
+		if len(rows) != 10 {
+			t.Errorf("newest first: %v; %d rows of the sparse service, want 10", newest, len(rows))
+		}
 	}
 }
 

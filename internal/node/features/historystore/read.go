@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
-	"strconv"
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
@@ -83,24 +82,7 @@ func (s *Store) Read(ctx context.Context, f *history.Filter, nodes Nodes) (out A
 // readPage first finds the end of the page, so that the server sorts only times and never whole rows.
 func readPage[T any](ctx context.Context, s *Store, f *history.Filter, limit int, nodes Nodes, timeOf func(*T) time.Time,
 	match func(*T) bool) (rows []T, next time.Time, err error) {
-	order, starts, ends, step := "ASC", ">=", "<=", int64(1)
-	if f.Newest {
-		order, starts, ends, step = "DESC", "<=", ">=", -1
-	}
-	conditions := append(during(f.Kind, f.Since, f.Until, nodes), narrowing(f)...)
-	if !f.Page.IsZero() {
-		conditions = append(conditions, fmt.Sprintf("firstMilli %s %d", starts, milli(f.Page)))
-		if !f.Newest {
-			conditions = append(conditions, fromDay(f.Page))
-		}
-	}
-
-	sql := fmt.Sprintf("SELECT firstMilli%s ORDER BY firstMilli %s LIMIT %d, 1", from(conditions, searching(f)), order, limit)
-	err = s.query(ctx, sql, func(line []byte) error {
-		end, err := strconv.ParseInt(string(line), 10, 64)
-		conditions, next = append(conditions, fmt.Sprintf("firstMilli %s %d", ends, end)), time.UnixMilli(end+step).UTC()
-		return err
-	})
+	conditions, next, err := s.findPage(ctx, f, limit, append(during(f.Kind, f.Since, f.Until, nodes), narrowing(f)...))
 	if err != nil {
 		return nil, next, err
 	}
