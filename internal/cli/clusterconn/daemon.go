@@ -10,14 +10,12 @@ import (
 	"net/url"
 	"strings"
 	"sync"
+	"time"
 
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 )
-
-// maxAttempts is how many daemons are tried before giving up.
-const maxAttempts = 3
 
 // Daemon is an http.RoundTripper that sends requests to the API of one daemon in the cluster. If that daemon
 // stops, later requests use another.
@@ -28,6 +26,7 @@ type Daemon struct {
 	node      string
 	version   string
 	transport *http.Transport
+	patience  time.Duration // see [Daemon.open]
 
 	opening chan struct{} // has an element while a connection is being opened, so that concurrent ones share a tunnel
 
@@ -40,7 +39,7 @@ type Daemon struct {
 
 // NewDaemon returns a transport that prefers the daemon on node, unless node is empty. version is the plugin's.
 func NewDaemon(c *Client, node, version string) *Daemon {
-	d := &Daemon{client: c, node: node, version: version, opening: make(chan struct{}, 1)}
+	d := &Daemon{client: c, node: node, version: version, patience: 2 * time.Second, opening: make(chan struct{}, 1)}
 	d.transport = &http.Transport{DialContext: d.dial, DisableCompression: true, MaxIdleConnsPerHost: 6}
 	return d
 }
@@ -140,38 +139,4 @@ func (d *Daemon) dial(ctx context.Context, _, _ string) (net.Conn, error) {
 	}
 	d.share(shared)
 	return shared.dial(ctx)
-}
-
-// open opens a tunnel to the daemon that answered last, or else to the first of a few others that answers.
-func (d *Daemon) open(ctx context.Context) (*tunnel, error) {
-	d.mu.Lock()
-	last := d.pod
-	d.mu.Unlock()
-	if last != nil {
-		if t, err := d.client.openTunnel(ctx, last, d.version); err == nil {
-			return t, nil
-		}
-	}
-	pods, err := d.client.daemonPods(ctx, d.node)
-	if err != nil {
-		return nil, err
-	}
-	var firstErr error
-	for i := range pods[:min(len(pods), maxAttempts)] {
-		t, err := d.client.openTunnel(ctx, &pods[i], d.version)
-		if err == nil {
-			d.mu.Lock()
-			d.pod = &pods[i]
-			d.daemonVersion = t.hello.Version
-			d.mu.Unlock()
-			return t, nil
-		}
-		if api.HasCode(err, api.Denied) || ctx.Err() != nil {
-			return nil, err
-		}
-		if firstErr == nil {
-			firstErr = err
-		}
-	}
-	return nil, firstErr
 }

@@ -32,7 +32,7 @@ func (c *Client) Exec(ctx context.Context, namespace, pod, container string, com
 
 // Installation returns the image of the daemons and some of the nodes on which they run, ready ones first.
 func (c *Client) Installation(ctx context.Context) (image probe.Image, nodes []string, err error) {
-	pods, err := c.daemonPods(ctx, "")
+	pods, err := c.daemonPods(ctx, "", fewPods)
 	if err != nil {
 		return image, nil, err
 	}
@@ -50,7 +50,7 @@ func (c *Client) Installation(ctx context.Context) (image probe.Image, nodes []s
 
 // DaemonOn reports whether a daemon runs on a node, and whether its pod is ready.
 func (c *Client) DaemonOn(ctx context.Context, node string) (runs, ready bool, err error) {
-	pods, err := c.daemonPods(ctx, node)
+	pods, err := c.daemonPods(ctx, node, fewPods)
 	if err != nil || pods[0].Spec.NodeName != node {
 		return false, false, err
 	}

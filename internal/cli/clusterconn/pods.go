@@ -21,21 +21,24 @@ const (
 	daemonBinding    = "/apis/rbac.authorization.k8s.io/v1/clusterrolebindings/bulkhead"
 )
 
-// maxListed limits the list of daemon pods. Any daemon can answer for the cluster, so a few are enough.
-const maxListed = "50"
+// The limits for a list of daemon pods. Any daemon can answer for the cluster, so a few are usually enough.
+const (
+	fewPods = "50"
+	allPods = "0"
+)
 
 // daemonPods returns the pods whose daemon is running, at least one. The pod on the given node comes first, and then the
 // ready ones. The order is stable, so that consecutive commands use the same node.
 //
 // It never searches all namespaces by label: anyone who can create a pod could then pose as a daemon.
-func (c *Client) daemonPods(ctx context.Context, node string) ([]corev1.Pod, error) {
+func (c *Client) daemonPods(ctx context.Context, node, limit string) ([]corev1.Pod, error) {
 	namespace := cmp.Or(c.options.DaemonNamespace, defaultNamespace)
-	pods, err := c.listDaemons(ctx, namespace, "")
+	pods, err := c.listDaemons(ctx, namespace, "", limit)
 	mayBeElsewhere := len(pods) == 0 && (err == nil || api.HasCode(err, api.Denied))
 	if mayBeElsewhere && c.options.DaemonNamespace == "" {
 		if other := c.boundNamespace(ctx); other != "" && other != namespace {
 			namespace = other
-			pods, err = c.listDaemons(ctx, namespace, "")
+			pods, err = c.listDaemons(ctx, namespace, "", limit)
 		}
 	}
 	if err != nil {
@@ -51,22 +54,25 @@ func (c *Client) daemonPods(ctx context.Context, node string) ([]corev1.Pod, err
 	})
 	if node != "" {
 		// If the node has no daemon, the request goes to another one, which reports that the node is unknown.
-		preferred, _ := c.listDaemons(ctx, namespace, "spec.nodeName="+node)
+		preferred, _ := c.listDaemons(ctx, namespace, "spec.nodeName="+node, limit)
 		if len(preferred) > 0 {
 			others := slices.DeleteFunc(pods, func(p corev1.Pod) bool { return p.Spec.NodeName == node })
 			pods = append(preferred, others...)
 		}
 	}
 	pods = slices.DeleteFunc(pods, func(p corev1.Pod) bool { return !running(&p) })
+	if len(pods) == 0 && limit != allPods {
+		return c.daemonPods(ctx, node, allPods)
+	}
 	if len(pods) == 0 {
 		return nil, api.Errorf(api.NotReady, "no Bulkhead daemon is running; see: kubectl -n %s get pods"+switchAdvice, namespace)
 	}
 	return pods, nil
 }
 
-func (c *Client) listDaemons(ctx context.Context, namespace, fields string) ([]corev1.Pod, error) {
+func (c *Client) listDaemons(ctx context.Context, namespace, fields, limit string) ([]corev1.Pod, error) {
 	var list corev1.PodList
-	query := url.Values{"labelSelector": {daemonSelector}, "fieldSelector": {fields}, "limit": {maxListed}}
+	query := url.Values{"labelSelector": {daemonSelector}, "fieldSelector": {fields}, "limit": {limit}}
 	err := c.Do(ctx, restclient.Request{Path: "/api/v1/namespaces/" + namespace + "/pods", Query: query}, &list)
 	return list.Items, err
 }
