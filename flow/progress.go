@@ -56,11 +56,7 @@ func ProgressOf(edges []Edge, started map[identity.Service]bool, now time.Time) 
 	total := &sample{}
 	samples := map[identity.Service]*sample{}
 	total.StartSeen = true
-	for i := range edges {
-		e := &edges[i]
-		if e.Unanswered() || e.Count()+e.WouldDeny() == 0 {
-			continue
-		}
+	for _, e := range usedEdges(edges) {
 		total.add(e, now, false)
 		for _, end := range slices.Compact([]End{e.Client, e.Server}) {
 			if end.Kind != identity.Pod {
@@ -86,6 +82,27 @@ func ProgressOf(edges []Edge, started map[identity.Service]bool, now time.Time) 
 	}
 	slices.SortFunc(each, func(a, b Progress) int { return compareServices(a.Service, b.Service) })
 	return total.finish(now), each
+}
+
+// usedEdges returns the edges that had traffic. Those that differ only in a node become one, as they do in a policy, so
+// that a new node adds no edge.
+func usedEdges(edges []Edge) (out []*Edge) {
+	withNodes := map[Key]*Edge{}
+	for i := range edges {
+		e := &edges[i]
+		switch key := e.AnyNode(); {
+		case e.Unanswered() || e.Count()+e.WouldDeny() == 0:
+		case key == e.Key:
+			out = append(out, e)
+		default:
+			if withNodes[key] == nil {
+				withNodes[key] = &Edge{Key: key}
+				out = append(out, withNodes[key])
+			}
+			withNodes[key].merge(e, Limits{}.withDefaults())
+		}
+	}
+	return out
 }
 
 // sample accumulates a Progress.

@@ -209,3 +209,18 @@ func TestProgressOfJob(t *testing.T) {
 		}
 	}
 }
+
+func TestNewNodeAddsNoEdge(t *testing.T) {
+	scraper := End{Kind: identity.Pod, Service: identity.Service{Namespace: "ops", Name: "scraper"}}
+	scrape := func(node string, first time.Time, count uint64) Edge {
+		e := Edge{First: first, Last: first, AtClient: Tally{Allowed: count}}
+		e.Key = Key{Client: scraper, Server: End{Kind: identity.Network, Name: "node:" + node}, Protocol: identity.TCP, Port: 9100}
+		return e
+	}
+	now := morning.Add(time.Hour)
+	edges := []Edge{scrape("old", morning, 200), scrape("new", now, 1)}
+	edges[0].Times, edges[1].Times = Occasions{1, 2, 3, 4}, Occasions{5}
+	if _, each := ProgressOf(edges, nil, now); len(each) != 1 || !each[0].EnoughTraffic || each[0].Calls != 201 || !each[0].LastNew.Equal(morning) {
+		t.Errorf("got %+v, want enough traffic from 201 calls, and no new edge", each)
+	}
+}

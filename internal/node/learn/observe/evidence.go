@@ -25,6 +25,7 @@ type Report struct {
 	Resolvers  []netip.Addr // only versions before v0.5.0 read them
 	Gaps       []string     // why the node's edges may be incomplete
 	Unread     string       // why declared dependencies may be missing
+	Ledger     uint64       `json:",omitempty"` // the sum of the node's copy
 }
 
 // ServiceReport describes the local workloads of a service.
@@ -46,6 +47,8 @@ type Evidence struct {
 	RouteParents map[identity.Service][]string // the IngressClasses and Gateways that each controller serves, sorted
 	Gaps         []string                      // why edges may be missing, sorted
 	Unread       []string                      // why Unseen may be incomplete
+
+	ledgers map[uint64]string // a node for each [Report.Ledger]
 }
 
 // Manifests provides pod specifications. Results may be cached, and are partial if there is an error.
@@ -80,6 +83,7 @@ func (ob *Observer) Report(ctx context.Context) Report {
 		out.Unread = err.Error()
 	}
 	out.Services = slices.Collect(maps.Values(ob.localServices(view)))
+	out.Ledger = ob.ledger.Sum()
 	return out
 }
 
@@ -121,7 +125,7 @@ func (ob *Observer) Evidence(ctx context.Context) *Evidence {
 	reports := map[string]Report{ob.cfg.Node: ob.Report(ctx)}
 	maps.Copy(reports, ob.hooks.Cluster.Survey(ctx))
 	addNonMembers(reports, ob.index.View(), ob.hub.Roster())
-	out := &Evidence{Services: map[identity.Service]ServiceReport{}}
+	out := &Evidence{Services: map[identity.Service]ServiceReport{}, ledgers: map[uint64]string{}}
 	jobs, refs, err := ob.hooks.Manifests.CronJobs(ctx)
 	if err != nil {
 		out.Unread = append(out.Unread, "CronJobs were not checked: "+err.Error())
@@ -137,6 +141,9 @@ func (ob *Observer) Evidence(ctx context.Context) *Evidence {
 	for _, node := range slices.Sorted(maps.Keys(reports)) {
 		r := reports[node]
 		out.add(node, &r)
+		if node != ob.cfg.Node {
+			out.ledgers[r.Ledger] = node
+		}
 		refs = append(refs, r.References...)
 	}
 	out.Gaps = abridged(out.Gaps)

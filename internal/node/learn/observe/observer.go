@@ -47,6 +47,7 @@ type Observer struct {
 	health    *health.Status
 	audit     *auditing.Log
 	hub       *fanout.Hub
+	ledger    *ledger.Ledger
 	desired   *desired.State
 	setup     *netsetup.Baseline
 	dataplane *dataplane.Manager
@@ -62,6 +63,7 @@ type Observer struct {
 	processes       procinfo.Finder
 	repeaters       procinfo.Finder // has its own CPU budget, so that repeats cannot use up that of new calls
 	volumes         volumes
+	achieved        *ledger.Table[achieved] // nil on a single node
 	flows           feed.Feed[api.Flow]
 	counters        flowCounters
 	dirty           routine.Flusher
@@ -134,6 +136,8 @@ func New(e env.Env, desired *desired.State, setup *netsetup.Baseline, dp *datapl
 		health:     e.Health,
 		audit:      e.Audit,
 		hub:        e.Hub,
+		ledger:     e.Ledger,
+		achieved:   ledger.Register(e.Ledger, "achieved", achievedRules),
 		desired:    desired,
 		setup:      setup,
 		dataplane:  dp,
@@ -166,6 +170,7 @@ func (ob *Observer) Run(ctx context.Context) {
 		func(ctx context.Context) { _ = routine.Every(ctx, time.Minute, ob.storeVolumes) },
 		func(ctx context.Context) { _ = routine.Every(ctx, time.Hour, ob.expire) },
 		ob.routinePrune,
+		ob.routineAchieved,
 		ob.routineRelearn,
 		ob.routineManualRuns,
 		func(ctx context.Context) { _ = routine.Every(ctx, time.Second, ob.FollowClock) })

@@ -16,7 +16,9 @@ import (
 
 // Learning reports the learning progress of each service.
 func (ob *Observer) Learning(ctx context.Context) (api.Learning, error) {
-	return ob.learning(ob.Evidence(ctx)), nil
+	ev := ob.Evidence(ctx)
+	ob.ledger.CatchUp(ctx, ev.ledgers)
+	return ob.learning(ev), nil
 }
 
 func (ob *Observer) learning(ev *Evidence) api.Learning {
@@ -97,15 +99,12 @@ func (ob *Observer) progress(ev *Evidence) (total flow.Progress, services []flow
 		delete(running, p.Service)
 	}
 	for s, since := range running { // the remaining services have no edges
-		quiet := ob.now().Sub(since) >= flow.QuietEnough
-		services = append(services, flow.Progress{
-			Service:       s,
-			Since:         since,
-			StartSeen:     started[s],
-			Unseen:        1,
-			EnoughTraffic: quiet,
-			Ready:         started[s] && quiet,
-		})
+		services = append(services, flow.Progress{Service: s, Since: since, StartSeen: started[s], Unseen: 1})
+	}
+
+	ob.recordAchieved(services, ev.Services)
+	for i := range services {
+		services[i] = ob.withAchieved(services[i])
 	}
 	slices.SortFunc(services, func(a, b flow.Progress) int { return resolve.CompareServices(a.Service, b.Service) })
 	return total, services

@@ -36,7 +36,7 @@ var Fates = map[string]struct {
 	"key membersRecorded": {Disposable, "marks a migration of this store"},
 
 	// Observations.
-	"bucket edges":         {HandedOver, "gossip, then the archive"},
+	"bucket edges":         {HandedOver, "gossip, then the archive; counts may drop, so the ledger has the readiness that they gave"},
 	"bucket archive":       {HandedOver, "new nodes copy it"},
 	"bucket baseline":      {HandedOver, "with the edges and their review decisions"},
 	"bucket services":      {HandedOver, "the archive has the labels of both ends of an edge"},
@@ -63,7 +63,7 @@ var Fates = map[string]struct {
 	"key audit":        {Disposable, "the newest line of the audit log"},
 
 	// The node and its workloads.
-	"bucket workloads":     {Disposable, "they end with the node"},
+	"bucket workloads":     {Disposable, "they end with the node; the ledger has their age, and whether their start was seen"},
 	"bucket names":         {Disposable, "DNS answers to the node's own workloads"},
 	"bucket former owners": {Disposable, "names late packets on this node"},
 	"key heldDenials":      {Disposable, "rules of the node's own workloads"},

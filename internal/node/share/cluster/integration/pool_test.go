@@ -51,6 +51,7 @@ type machine struct {
 // simulate runs a test with a pool, in fake time.
 func simulate(t *testing.T, test func(*pool)) {
 	synctest.Test(t, func(t *testing.T) {
+		time.Sleep(time.Until(time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC))) // learning takes the year 2000 for an unset clock
 		p := &pool{t: t, objects: map[string]*live.Object{}, network: network{ports: map[string]*port{}}}
 		p.kubeconfig = livetest.Kubeconfig(t, "http://127.0.0.1:1") // never contacted: the pool delivers the objects
 		defer func() {
@@ -108,7 +109,7 @@ func (p *pool) start(m *machine, advertised netip.Addr) {
 		m.dir = p.t.TempDir()
 	}
 	dir := m.dir
-	m.Node = nodetest.Open(p.t, dir, time.Now, func(cfg *config.Config) {
+	m.Node = nodetest.Open(nodetest.WithoutCleanup(p.t), dir, time.Now, func(cfg *config.Config) {
 		cfg.Node = m.name
 		cfg.Socket = filepath.Join(dir, "api.sock")
 		cfg.Kubernetes = &config.Kubernetes{Kubeconfig: p.kubeconfig}
@@ -133,7 +134,7 @@ func (p *pool) start(m *machine, advertised netip.Addr) {
 			m.Outage.CloseEnded()
 		})
 	}
-	stop := nodetest.Run(p.t, m.Alerting.Run, checkOutages, func(ctx context.Context) { _ = m.Cluster.Run(ctx) })
+	stop := nodetest.Run(nodetest.WithoutCleanup(p.t), m.Alerting.Run, checkOutages, func(ctx context.Context) { _ = m.Cluster.Run(ctx) })
 	m.stop = func() {
 		_ = port.Shutdown()
 		stop()
