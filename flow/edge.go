@@ -177,6 +177,9 @@ type Edge struct {
 	// node's network to call it. The edge then needs a rule once the node is closed.
 	InContainer bool
 
+	// PodAddrAt is the latest value of Last at which an end that is only an address was known to be that of a pod.
+	PodAddrAt time.Time
+
 	Labelled bool // stored by an earlier version, which named services after a single label; see [Edge.Rename]
 
 	HeldForWaiver bool // set with Held; see [Hold.OnlyWaived]
@@ -259,6 +262,7 @@ func (e *Edge) merge(o *Edge, lim Limits) {
 		e.Waiver = o.Waiver
 	}
 	e.Last = ordered.Later(e.Last, o.Last)
+	e.PodAddrAt = ordered.Later(e.PodAddrAt, o.PodAddrAt)
 	e.AtClient.add(o.AtClient)
 	e.AtServer.add(o.AtServer)
 	e.Clients.merge(o.Clients, lim.Workloads)

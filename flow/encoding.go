@@ -133,6 +133,7 @@ type edgeJSON struct {
 	Application Application `json:"appProtocol,omitzero"`
 	Waiver      Waiver      `json:"waiver,omitempty"`
 	InContainer bool        `json:"inContainer,omitempty"`
+	PodAddrAt   time.Time   `json:"podAddrAt,omitzero"`
 }
 
 // EncodeEdge returns the value to store under [Key.ID].
@@ -158,6 +159,7 @@ func EncodeEdge(e Edge) ([]byte, error) {
 		Application: e.Application,
 		Waiver:      e.Waiver,
 		InContainer: e.InContainer,
+		PodAddrAt:   e.PodAddrAt,
 	})
 }
 
@@ -196,6 +198,7 @@ func DecodeEdge(data []byte) (Edge, error) {
 		Application: j.Application,
 		Waiver:      j.Waiver,
 		InContainer: j.InContainer,
+		PodAddrAt:   j.PodAddrAt,
 		Labelled:    !j.Owned,
 	}
 	e.SetHold(legacyHold(j.Held))

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 )
 
@@ -78,9 +79,7 @@ func TestCommandsSpareLaterOwnerOfAddress(t *testing.T) {
 			}
 			refused = append(refused, "allow --yes "+alerts[0].ID)
 			for _, line := range refused {
-				if out, err := s.execute("", strings.Fields(line)); err == nil || !strings.Contains(err.Error(), "later owners") {
-					t.Errorf("%s: got %v, want a refusal\n%s", line, err, out)
-				}
+				s.expectSparing(line)
 			}
 
 			s.command("deny " + recorded)
@@ -91,4 +90,61 @@ func TestCommandsSpareLaterOwnerOfAddress(t *testing.T) {
 			s.expect(false, call{newPod, "shop/db", 5432})
 		})
 	}
+}
+
+// newFlatNetwork returns a scene without pod ranges, in which two pods have had an address after it called the database.
+func newFlatNetwork(t *testing.T) *scene {
+	s := newUnknownCaller(t)
+	s.Index.SetNodeInfo("node3", nil)
+	for _, app := range []string{"job", "web"} {
+		s.Index.Withdraw(s.addPod(app, identity.SourceKube, s.now().Add(time.Second)), identity.SourceKube)
+	}
+	s.Observer.ReviewNow()
+	return s
+}
+
+func (s *scene) expectSparing(line string) {
+	s.t.Helper()
+	if out, err := s.execute("", strings.Fields(line)); err == nil || !strings.Contains(err.Error(), "later owners") {
+		s.t.Errorf("%s: got %v, want a refusal\n%s", line, err, out)
+	}
+}
+
+func TestVacantAddressOutsideOfRanges(t *testing.T) {
+	const recorded = newPod + " shop/db TCP/5432"
+	s := newFlatNetwork(t)
+
+	// A new node has only the edges.
+	heir := newScene(t, "shop/api", "shop/db")
+	heir.apply("alert", nativePolicy("db", selectsDB+", ingress: [{from: [{podSelector: {matchLabels: {app: api}}}], ports: [{port: 5432}]}]"))
+	for _, e := range s.Observer.Graph.Edges() {
+		stored, err := flow.EncodeEdge(e)
+		s.check(err)
+		e, err = flow.DecodeEdge(stored)
+		s.check(err)
+		heir.Observer.Merge([]flow.Edge{e})
+	}
+
+	for _, s := range []*scene{s, heir} {
+		s.protect("", "shop/db", "needs a decision", "deny "+recorded, "!allow "+newPod)
+		s.expectSparing("allow " + recorded)
+		s.expectSparing("allow " + newPod + "/32 shop/db 5432")
+		s.expectSparing("allow " + newPod + " shop/api 8080")
+		s.expectSparing("allow shop/api " + newPod + " 8080")
+		s.command("deny " + recorded)
+		if n := len(s.Desired.Snapshot().Policies.ByRef); n != 1 {
+			t.Errorf("%d policies, want no new one", n)
+		}
+	}
+}
+
+func TestAddressPassesFromPodToHost(t *testing.T) {
+	s := newFlatNetwork(t)
+	s.command("allow " + newPod + "/32 shop/db 8080")
+	s.expect(true, call{newPod, "shop/db", 8080})
+
+	s.clock.Store(time.Now().Add(time.Minute).Unix())
+	s.dial(call{newPod, "shop/db", 5432})
+	s.command("allow " + newPod + " shop/db 5432")
+	s.expect(true, call{newPod, "shop/db", 5432})
 }

@@ -20,6 +20,9 @@ func (b *Builder) DecideNamed(named api.Call) error {
 		return nil
 	}
 	if named.Protocol != api.ProtocolLookup {
+		if !b.request.Deny && (b.refusesVacant(named.Client) || b.refusesVacant(named.Server)) {
+			return nil
+		}
 		calls, err := b.resolve(named)
 		if err == nil {
 			b.Decide(calls...)

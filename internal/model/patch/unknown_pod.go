@@ -5,6 +5,7 @@ import (
 	"net/netip"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/resolve"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/permit"
@@ -36,7 +37,38 @@ func (b *Builder) podAddress(name string) (end permit.End, found bool) {
 	if err != nil {
 		return end, false
 	}
-	return permit.Block(identity.Single(a)), resolve.IsPodAddress(b.source.State.View, a)
+	return permit.Block(identity.Single(a)), b.IsPodAddress(a)
+}
+
+// IsPodAddress is like [resolve.IsPodAddress], and includes a vacant address whose last known user was a pod. Where pods
+// take their addresses from the subnet of the nodes, no range shows that.
+func (b *Builder) IsPodAddress(a netip.Addr) bool {
+	s := &b.source
+	if resolve.IsPodAddress(s.State.View, a) {
+		return true
+	}
+	if !a.IsValid() || s.State.View.Peer(a).Kind != identity.World {
+		return false
+	}
+
+	latest := &flow.Edge{}
+	for i := range s.Edges {
+		if e := &s.Edges[i]; (e.Client.Addr == a || e.Server.Addr == a) && e.Last.After(latest.Last) {
+			latest = e
+		}
+	}
+	return resolve.WasUsedByPod(latest) || (s.History != nil && resolve.PodHadSince(s.History, a, latest.Last, s.Now))
+}
+
+// refusesVacant reports whether a name is the vacant address of a pod, and then adds an obstacle. A CIDR is taken at its word.
+func (b *Builder) refusesVacant(name string) bool {
+	a, err := netip.ParseAddr(name)
+	if err != nil || b.source.State.View.Owner(a) != nil || !b.IsPodAddress(a) {
+		return false
+	}
+	b.Obstaclef("%s is the vacant address of a %s, and a rule would apply to its later owners; "+
+		"name the service instead, or %s if another host has the address now", a, b.words().Pod(), identity.Single(a))
+	return true
 }
 
 // DecideUnknownPod decides a call that was recorded under the address of a pod. It writes no rule, which would apply to

@@ -3,10 +3,14 @@ package resolve
 import (
 	"net/netip"
 	"slices"
+	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 )
+
+// lingering is how long a pod may keep sending and answering after it was reported as ended.
+const lingering = 30 * time.Second
 
 // IsPodAddress reports whether a workload has an address, or a node keeps it for its pods. Such an address passes from
 // one service to another.
@@ -27,5 +31,17 @@ func IsPodAddress(view *identity.View, a netip.Addr) bool {
 
 // HasUnknownPod reports whether an end of an edge is the address of a pod that [flow.Naming] could not identify.
 func HasUnknownPod(view *identity.View, e *flow.Edge) bool {
-	return IsPodAddress(view, e.Client.Addr) || IsPodAddress(view, e.Server.Addr)
+	return WasUsedByPod(e) || IsPodAddress(view, e.Client.Addr) || IsPodAddress(view, e.Server.Addr)
+}
+
+// WasUsedByPod reports whether an edge records that its address was a pod's. A later use without such a record is that of
+// another host, because pods and hosts can share a subnet.
+func WasUsedByPod(e *flow.Edge) bool {
+	hasAddr := e.Client.Addr.IsValid() || e.Server.Addr.IsValid() // it may have been renamed or merged since
+	return hasAddr && !e.PodAddrAt.IsZero() && !e.Last.After(e.PodAddrAt)
+}
+
+// PodHadSince reports whether a pod is known to have had an address at any time from since until now.
+func PodHadSince(history *identity.Index, a netip.Addr, since, now time.Time) bool {
+	return a.IsValid() && history.NameWithin(a, since.Add(-lingering), now).Kind == identity.Pod
 }

@@ -1,10 +1,13 @@
 package learned
 
 import (
+	"cmp"
+	"slices"
 	"sync"
 
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/resolve"
 )
 
 // naming returns the function that names the ends of stored edges.
@@ -16,13 +19,31 @@ func (s *Store) naming() flow.Naming {
 func (s *Store) attributed(edges []flow.Edge) []flow.Edge {
 	n := s.naming()
 	n.Heirs = sync.OnceValue(s.heirs)
-	return n.All(edges)
+	edges = n.All(edges)
+
+	copied := false
+	for i := range edges {
+		if s.lacksPodRecord(&edges[i]) {
+			if !copied {
+				edges, copied = slices.Clone(edges), true
+			}
+			edges[i].PodAddrAt = edges[i].Last
+		}
+	}
+	return edges
+}
+
+// lacksPodRecord reports whether only the index knows that a pod has had an address of an edge since its last use. The
+// index forgets that, and a new node never knew it, so the edge has to record it.
+func (s *Store) lacksPodRecord(e *flow.Edge) bool {
+	addr := cmp.Or(e.Client.Addr, e.Server.Addr)
+	return addr.IsValid() && !e.Last.IsZero() && !resolve.WasUsedByPod(e) && resolve.PodHadSince(s.o.Index, addr, e.Last, s.o.Now())
 }
 
 // attributeLocal moves the edges of the local graph to their current names.
 func (s *Store) attributeLocal() {
 	n := s.naming()
-	var moved []flow.Edge
+	var moved, ofPods []flow.Edge
 	s.Graph.Forget(func(e *flow.Edge) bool { // removes each edge that has new names, and collects its replacements
 		to := n.Of(e)
 		if e.Server.Kind != identity.Pod { // a hold that was about an unknown address no longer applies
@@ -30,9 +51,16 @@ func (s *Store) attributeLocal() {
 				to[i].SetHold(flow.Hold{})
 			}
 		}
+		if len(to) == 0 && s.lacksPodRecord(e) {
+			ofPods = append(ofPods, flow.Edge{Key: e.Key, PodAddrAt: e.Last})
+		}
 		moved = append(moved, to...)
 		return len(to) > 0
 	})
+	if len(ofPods) > 0 {
+		s.Graph.Import(ofPods)
+		s.o.Changed()
+	}
 	if len(moved) == 0 {
 		return
 	}

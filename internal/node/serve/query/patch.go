@@ -93,7 +93,7 @@ func (q *Service) checkOtherEngines(ctx context.Context, b *patch.Builder, curre
 func (q *Service) patchSource() patch.Source {
 	c := q.Config.Cluster
 	signed := c != nil && (c.Unsigned == config.UnsignedRefuse || c.Unsigned == config.UnsignedAlert)
-	return patch.Source{State: q.Desired.Snapshot().At(q.Index.View()), Now: q.Now(), Signed: signed}
+	return patch.Source{State: q.Desired.Snapshot().At(q.Index.View()), History: q.Index, Now: q.Now(), Signed: signed}
 }
 
 func (q *Service) selectAlerts(r *api.PatchRequest, subjects []string) ([]alert.Alert, error) {
@@ -186,7 +186,7 @@ func (q *Service) patchEdge(b *patch.Builder, r *api.PatchRequest, a *alert.Aler
 		b.Obstaclef("%s: %v", name, err)
 		return
 	}
-	if client := alerting.ClientOf(a, e); isUnknownPod(view, client, e.Last) || isUnknownPod(view, e.Server, e.Last) {
+	if client := alerting.ClientOf(a, e); isUnknownPod(b, client, e.Last) || isUnknownPod(b, e.Server, e.Last) {
 		b.DecideUnknownPod(api.Call{Connection: api.Connection{Client: client, Server: e.Server, Protocol: e.Protocol.String(), Port: e.Port}})
 		return
 	}
@@ -226,12 +226,12 @@ func (q *Service) patchEdge(b *patch.Builder, r *api.PatchRequest, a *alert.Aler
 }
 
 // isUnknownPod reports whether an end of an alert is the address of a pod, whose present owner did not run at the time.
-func isUnknownPod(view *identity.View, end string, at time.Time) bool {
+func isUnknownPod(b *patch.Builder, end string, at time.Time) bool {
 	addr, err := netip.ParseAddr(end)
-	if err != nil || !resolve.IsPodAddress(view, addr) {
+	if err != nil || !b.IsPodAddress(addr) {
 		return false
 	}
-	owner := view.Owner(addr)
+	owner := b.Writer.View.Owner(addr)
 	return owner == nil || owner.Since.After(at)
 }
 

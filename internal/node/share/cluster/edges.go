@@ -69,7 +69,7 @@ type edgeTraits struct {
 	decided                       int64
 	clients, servers, vips, times int
 	addrs                         int
-	inContainer                   bool
+	inContainer, podAddr          bool
 }
 
 // outcomes tell which kinds of connections one end of an edge has seen.
@@ -93,6 +93,7 @@ func sharedOf(e *flow.Edge) sharedEdge {
 		dns:         e.IsDNS(),
 		early:       e.Early,
 		inContainer: e.InContainer,
+		podAddr:     resolve.WasUsedByPod(e),
 		decided:     e.Decision.Modified().UnixNano(),
 		clients:     members(e.Clients),
 		servers:     members(e.Servers),

@@ -56,6 +56,9 @@ func (r *record) checksum(id string) uint64 {
 	if e.InContainer { // appended only if set, so that the checksums of earlier releases stay valid
 		text = append(text, "container"...)
 	}
+	if !e.PodAddrAt.IsZero() {
+		text = append(text, "pod"...)
+	}
 	return hash(text)
 }
 
