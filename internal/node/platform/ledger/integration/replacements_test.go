@@ -6,6 +6,7 @@ import (
 	"context"
 	"fmt"
 	"net/netip"
+	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -36,10 +37,21 @@ func addrOf(app string) netip.Addr {
 // pool has real nodes with one clock. It carries their calls and news itself, so that no test waits for gossip.
 type pool struct {
 	t     *testing.T
+	dir   string
 	now   time.Time
 	nodes []*member // the oldest first
 	made  int
 	bytes int // that the nodes have sent to each other
+}
+
+func newPool(t *testing.T) *pool {
+	p := &pool{t: t, now: time.Now(), dir: t.TempDir()}
+	t.Cleanup(func() {
+		for len(p.nodes) > 0 {
+			p.kill()
+		}
+	})
+	return p
 }
 
 type member struct {
@@ -76,12 +88,13 @@ func (p *pool) add(name string, lookedUp ...string) *member {
 	if name == "" {
 		m.name = fmt.Sprintf("node-%03d", p.made)
 	}
-	m.Node = nodetest.Create(p.t, p.t.TempDir(), func() time.Time { return p.now }, func(cfg *config.Config) {
+	dir, err := os.MkdirTemp(p.dir, "node")
+	p.must(err)
+	m.Node = nodetest.Create(nodetest.WithoutCleanup(p.t), dir, func() time.Time { return p.now }, func(cfg *config.Config) {
 		cfg.Node = m.name
 		cfg.Cluster = &config.Cluster{Name: "test", Bind: netip.MustParseAddrPort("127.0.0.1:0")}
 	})
 	p.must(m.Cluster.Join(context.Background()))
-	p.t.Cleanup(m.Cluster.Stop)
 	m.Hub.Connect(m)
 
 	record := &lookups.Record{Active: p.now, Started: p.now, StartSeen: true, Found: map[string]time.Time{}}
@@ -162,7 +175,7 @@ func (p *pool) pass(d time.Duration) {
 // kill removes the oldest node, which gets no chance to send anything.
 func (p *pool) kill() {
 	m := p.nodes[0]
-	p.nodes = p.nodes[1:]
+	p.nodes = slices.Clone(p.nodes[1:])
 	m.Cluster.Stop()
 	p.must(m.Store.Close())
 }
@@ -174,10 +187,10 @@ func (m *member) size() int {
 	return len(response)
 }
 
-// TestReplacements kills 200 nodes one after another. The last decides as the first would have, and neither the ledger nor
-// its traffic grows.
+// TestReplacements kills 200 nodes one after another. The last decides as the first would have, and neither the ledger,
+// its traffic nor the memory grows.
 func TestReplacements(t *testing.T) {
-	p := &pool{t: t, now: time.Now()}
+	p := newPool(t)
 	began := p.now
 	first := p.add("", "weekly.example")
 	p.add("")
@@ -194,7 +207,7 @@ func TestReplacements(t *testing.T) {
 
 	const replacements = 200
 	var m *member
-	var sizes, traffic []int
+	var sizes, traffic, memory []int
 	for i := range replacements {
 		if i%10 == 0 {
 			m = p.add("", "daily.example")
@@ -210,10 +223,14 @@ func TestReplacements(t *testing.T) {
 		p.pass(2 * time.Second)
 		if i%50 == 49 {
 			sizes, traffic, p.bytes = append(sizes, m.size()), append(traffic, p.bytes), 0
+			memory = append(memory, nodetest.LiveBytes())
 		}
 	}
 	if slices.Max(sizes) > sizes[0]*21/20 || slices.Max(traffic) > traffic[0]*21/20 {
 		t.Errorf("for each 50 replacements: a ledger of %v bytes, and %v bytes of news; want no growth", sizes, traffic)
+	}
+	if slices.Max(memory) > memory[0]*21/20 {
+		t.Errorf("after each 50 replacements: %v bytes of memory; want no growth", memory)
 	}
 
 	counts, err := m.Shadows.Collect(t.Context(), api.AllNodes)
@@ -254,7 +271,7 @@ func TestReplacements(t *testing.T) {
 
 // TestTextReturns verifies that a policy or shadow that returns after another version does not get its earlier counts.
 func TestTextReturns(t *testing.T) {
-	p := &pool{t: t, now: time.Now()}
+	p := newPool(t)
 	p.add("").call("report")
 	m := p.add("")
 	p.pass(time.Minute)
@@ -279,7 +296,7 @@ func TestTextReturns(t *testing.T) {
 
 // TestReimagedNode verifies that an alert is listed once while its node runs, and again when that returns without its disk.
 func TestReimagedNode(t *testing.T) {
-	p := &pool{t: t, now: time.Now()}
+	p := newPool(t)
 	m := p.add("a")
 	p.add("b")
 	m.raise("shop/web")

@@ -3,13 +3,16 @@
 package integration
 
 import (
+	"net/netip"
 	"runtime"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/gossip"
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/nodetest"
 )
 
 // footprint counts what a member keeps and does because of other nodes.
@@ -49,6 +52,23 @@ func (p *pool) footprint(names map[string]bool) footprint {
 	return f
 }
 
+// liveBytes returns the memory of all members, without their limited records of the recent past.
+func (p *pool) liveBytes() int {
+	time.Sleep(15 * time.Second) // the deadlines of connections
+	for _, m := range p.running {
+		// An index keeps a fixed number of its latest changes and of former owners of addresses. Others displace them.
+		filler := identity.Workload{ID: "filler", Namespace: "shop", Name: "filler", Addrs: []netip.Addr{netip.MustParseAddr("203.0.113.1")}, Source: identity.SourceCNI}
+		for range 1100 {
+			m.Index.Upsert(filler)
+			m.Index.View()
+			m.Index.Withdraw(filler.ID, filler.Source)
+		}
+		m.Index.Trim(time.Now().AddDate(0, 0, 1))
+	}
+	synctest.Wait()
+	return nodetest.LiveBytes()
+}
+
 func TestStateStaysFlat(t *testing.T) {
 	simulate(t, func(p *pool) {
 		worker := p.join(p.next())
@@ -56,11 +76,22 @@ func TestStateStaysFlat(t *testing.T) {
 		before := p.footprint(names)
 
 		mostMembers := 0
+		var memory, traffic []int // after and during each round
+		round := 7 * len(replacements)
 		for i := range 200 {
 			worker = p.replace(worker, i)
 			names[worker.name] = true
 			mostMembers = max(mostMembers, len(p.stable[0].Cluster.Members()))
+			if i%round == round-1 {
+				memory, traffic = append(memory, p.liveBytes()), append(traffic, int(p.network.sent.Swap(0)))
+			}
 		}
+
+		const noise = 192 << 10 // the capacity of slices and maps varies
+		if slices.Max(memory) > memory[0]+noise || slices.Max(traffic) > traffic[0]*11/10 {
+			t.Error("memory or gossip grows with the replacements")
+		}
+		t.Logf("for each %d replacements: %v bytes of memory, and %v bytes of gossip", round, memory, traffic)
 
 		if after := p.footprint(names); after != before || after.retries > 0 {
 			t.Errorf("after 200 replacements:\n got %+v\nwant %+v, without retries", after, before)

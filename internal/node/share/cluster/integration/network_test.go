@@ -6,6 +6,7 @@ import (
 	"net"
 	"net/netip"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/memberlist"
@@ -16,6 +17,8 @@ type network struct {
 	mu         sync.Mutex
 	ports      map[string]*port // by address
 	unanswered int              // packets and connections to addresses without a machine
+
+	sent atomic.Int64 // bytes of all packets and connections
 }
 
 // port is the connection of one machine. It implements [memberlist.Transport].
@@ -66,6 +69,7 @@ func (p *port) FinalAdvertiseAddr(string, int) (net.IP, int, error) {
 }
 
 func (p *port) WriteTo(b []byte, addr string) (time.Time, error) {
+	p.network.sent.Add(int64(len(b)))
 	if to := p.peer(addr); to != nil {
 		select {
 		case to.packets <- &memberlist.Packet{Buf: bytes.Clone(b), From: net.UDPAddrFromAddrPort(p.addr), Timestamp: time.Now()}:
@@ -83,7 +87,25 @@ func (p *port) DialTimeout(addr string, _ time.Duration) (net.Conn, error) {
 	client, server := net.Pipe()
 	_ = client.SetDeadline(time.Now().Add(10 * time.Second)) // a pipe has no buffer, and its reader may have ended
 	to.streams <- server
-	return client, nil
+	return countedConn{client, &p.network.sent}, nil
+}
+
+// countedConn counts the bytes in both directions.
+type countedConn struct {
+	net.Conn
+	bytes *atomic.Int64
+}
+
+func (c countedConn) Read(b []byte) (int, error) {
+	n, err := c.Conn.Read(b)
+	c.bytes.Add(int64(n))
+	return n, err
+}
+
+func (c countedConn) Write(b []byte) (int, error) {
+	n, err := c.Conn.Write(b)
+	c.bytes.Add(int64(n))
+	return n, err
 }
 
 func (p *port) PacketCh() <-chan *memberlist.Packet { return p.packets }
