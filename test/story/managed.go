@@ -1,13 +1,15 @@
 package story
 
 import (
+	"cmp"
 	"fmt"
 	"net/netip"
 	"slices"
 )
 
 // The network option managed imitates GKE and AKS. The API server is outside of the cluster, its address changes, and it
-// calls the webhook of shop/web through an agent. The agent is a service without cells in the matrix.
+// calls the webhook of shop/web through an agent. The agent is a service without cells in the matrix. An outside client of
+// shop/web stands for a load balancer, whose address changes too.
 const (
 	agentNamespace = "kube-system"
 	agentName      = "konnectivity-agent"
@@ -16,8 +18,9 @@ const (
 
 var managedEvents = []*action{
 	{name: "move-api-server", weight: 3, take: (*player).moveAPIServer, draw: func(g *generator) []string {
-		return g.only(g.isManaged(), "move-api-server")
+		return g.only(g.isManaged(), "move-api-server", "move-balancer")
 	}},
+	{name: "move-balancer", take: (*player).moveBalancer},
 }
 
 func (w *world) isManaged() bool { return w.kubernetes && w.has("managed") }
@@ -118,5 +121,29 @@ func (p *player) moveAPIServer([]string) {
 	p.checkLaw(9, func(k *checker) {
 		follows := poll(patience/2, func() bool { return p.reachesWebhook(p.apiServerAddr()) == reached })
 		k.require(t, "api-server-moves", follows, "the API server may call the webhook: %t at its former address, but not at the new one", reached)
+	})
+}
+
+// moveBalancer gives the balancer an address that has never called. Law 9 requires that the answer "outside" admits it.
+func (p *player) moveBalancer([]string) {
+	if !p.hasWebhook() {
+		return
+	}
+	visitor := call{p.zone.family.stranger, webhookService, webPort}
+	p.balancer = cmp.Or(p.balancer, netip.MustParseAddr(visitor.client)).Next()
+	t := p.change("move-balancer", func(*turn) { p.outside.ip(fmt.Sprint("addr add ", p.balancer, " dev lo")) })
+
+	// A later policy or decision may have closed the port, or have opened it only to the visitor.
+	if !p.openToOutside[visitor] || p.deferred[visitor] != yes || t.after.verdicts[visitor].allowed() != yes {
+		p.note("  # the port is not open to the outside")
+		return
+	}
+	p.checkLaw(9, func(k *checker) {
+		x := call{p.balancer.String(), webhookService, webPort}
+		k.require(t, "balancer-moves", p.explain(x).verdict().allowed() == yes, "the port is open to the outside, but %v is denied", x)
+		if t.after.modes[webhookService] == "enforce" { // in other modes, the packets would teach
+			k.require(t, "balancer-packets", p.send([]call{x}, matrix{verdicts: map[call]verdict{x: {passes: yes}}})[x],
+				"explain says that %v passes, and the packets disagree", x)
+		}
 	})
 }

@@ -29,6 +29,8 @@ type memory struct {
 	overTCP     map[call]bool       // the queries that could be repeated over TCP (law 7)
 	withoutRule map[call]bool       // a resolver's upstreams that only the built-in rule allows (law 7)
 
+	openToOutside map[call]bool // the calls of a stranger whose port was last answered with "outside" (law 9)
+
 	stoppedIn map[string]string // the mode of each service when its last pod ended, until a command may change it (law 9)
 	stoppedAt map[string]time.Time
 
@@ -53,6 +55,7 @@ func newMemory() memory {
 		stoppedIn: map[string]string{}, stoppedAt: map[string]time.Time{}, tried: map[call]try{},
 		everPassed: map[call]bool{}, byAddress: map[call]bool{}, deferred: map[call]answer{}, lastUsed: map[call]time.Time{}, trials: map[string]bool{},
 		asked: map[string]question{}, withoutRule: map[call]bool{}, overTCP: map[call]bool{}, resolvedBy: map[call]netip.Addr{}, decidedBy: map[call]*command{},
+		openToOutside: map[call]bool{},
 	}
 }
 
@@ -195,7 +198,9 @@ func (p *player) rememberOpenPorts(t *turn) {
 			return (step.Action == "alert" || step.Action == "revise") && slices.Contains(step.Services, p.stored(s))
 		})
 		if isAnswered && isRecorded && !p.partitioned && t.after.verdicts[x].allowed() == yes {
-			p.deferred[x] = yes
+			p.deferred[x], p.openToOutside[x] = yes, true
+		} else if !isAnswered && strings.Contains(strings.Join(c.flags["--answer"], " "), "published:") {
+			delete(p.openToOutside, x)
 		}
 	}
 }

@@ -68,6 +68,7 @@ type world struct {
 	agent          *service // see managed.go
 	agentReached   bool     // it was allowed to call the webhook after the last turn
 	apiServerMoves int
+	balancer       netip.Addr // its address, once it has moved
 }
 
 // A service is one part of the application.
