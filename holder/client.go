@@ -15,7 +15,9 @@ const callTimeout = 5 * time.Second
 
 // Client calls a holder. It is safe for concurrent use.
 type Client struct {
-	path string
+	path    string
+	onStall string // the request of [Client.WithStallMessage], if any
+
 	mu   sync.Mutex
 	conn *net.UnixConn // nil while the client is not connected
 }

@@ -8,7 +8,8 @@
 //
 // The kernel drops the DNS responses that wait for a daemon when it is killed. The daemon therefore leaves the
 // message that accepts them with the holder: "on-exit HEX" with a descriptor, and without a response. Writing it
-// needs CAP_NET_ADMIN. "on-stall HEX" does the same for a daemon that is frozen or gets no CPU.
+// needs CAP_NET_ADMIN. "on-stall MILLISECONDS HEX" may follow on the same connection, for a daemon that is frozen or
+// gets no CPU.
 //
 // The holder does nothing else, so it rarely needs a restart, even for an upgrade. Its protocol uses datagrams on a
 // Unix socket (SOCK_SEQPACKET). The requests are "keep NAME" and "keep-node" with a descriptor, "drop NAME" and

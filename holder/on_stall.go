@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"net"
 	"os"
 	"sync"
@@ -13,38 +14,36 @@ import (
 )
 
 // A socket has stalled when the same message is its first at stallChecks checks in a row.
-const (
-	stallChecks     = 4
-	stallCheckEvery = 500 * time.Millisecond
-)
+const stallChecks = 4
 
-// WriteOnStall is like [Client.WriteOnExit], but the holder writes the message when the caller has not read the
-// non-blocking socket for two seconds although it has data, and once more after four.
-//
-// A holder of v0.7.0 or earlier writes nothing.
-func (c *Client) WriteOnStall(ctx context.Context, duplicate func() (*os.File, error), message []byte) {
-	c.entrust(ctx, "on-stall", duplicate, message)
+// WithStallMessage returns a client whose [Client.WriteOnExit] leaves a second message. The holder writes that one when
+// the caller has not read the non-blocking socket for the given time although it has data, and once more after twice
+// that time. A holder of v0.7.0 or earlier ignores it.
+func (c *Client) WithStallMessage(wait time.Duration, message []byte) *Client {
+	return &Client{path: c.path, onStall: fmt.Sprintf("on-stall %d %x", wait.Milliseconds(), message)}
 }
 
-// writeOnStall serves the request "on-stall", which is the last one of its connection.
-func writeOnStall(ctx context.Context, conn *net.UnixConn, encoded string, socket *os.File) error {
-	fd, message, err := entrusted(encoded, socket)
+// serveOnStall serves the request "on-stall", if that comes next, and returns when the connection ends.
+func serveOnStall(ctx context.Context, conn *net.UnixConn, fd int) {
+	request, _, err := receive(conn)
 	if err != nil {
-		return err
+		return
 	}
-	defer unix.Close(fd)
-
 	var watcher sync.WaitGroup
 	defer watcher.Wait()
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
-	watcher.Go(func() {
-		for awaitData(ctx, fd) == nil {
-			followBacklog(ctx, fd, message)
-		}
-	})
+
+	var milliseconds uint32
+	var message []byte
+	if _, err := fmt.Sscanf(request, "on-stall %d %x", &milliseconds, &message); err == nil && milliseconds > 0 {
+		watcher.Go(func() {
+			for awaitData(ctx, fd) == nil {
+				followBacklog(ctx, fd, time.Duration(milliseconds)*time.Millisecond, message)
+			}
+		})
+	}
 	awaitEnd(conn)
-	return nil
 }
 
 // awaitData returns when a socket has data, or has just had some. The poller knows the socket only meanwhile, so that a
@@ -75,8 +74,8 @@ func awaitData(ctx context.Context, fd int) error {
 }
 
 // followBacklog checks a socket until it is empty, and writes the message if it stalls.
-func followBacklog(ctx context.Context, fd int, message []byte) {
-	ticker := time.NewTicker(stallCheckEvery)
+func followBacklog(ctx context.Context, fd int, wait time.Duration, message []byte) {
+	ticker := time.NewTicker(wait / stallChecks)
 	defer ticker.Stop()
 	for previous, unchanged := firstMessage(fd), 0; ; {
 		select {

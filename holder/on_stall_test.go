@@ -22,28 +22,40 @@ func TestWriteOnStall(t *testing.T) {
 		fd, err := unix.Dup(pair[0])
 		return os.NewFile(uintptr(fd), "copy"), err
 	}
-	client := New(start(t))
+	const wait = 200 * time.Millisecond
+	client := New(start(t)).WithStallMessage(wait, []byte("release"))
 	var running sync.WaitGroup
 	defer running.Wait()
 	ctx, exit := context.WithCancel(t.Context())
 	defer exit()
-	running.Go(func() { client.WriteOnStall(ctx, duplicate, []byte("release")) })
+	running.Go(func() { client.WriteOnExit(ctx, duplicate, []byte("last")) })
 
 	sent := time.Now()
 	if _, err := kernel.WriteString("response"); err != nil {
 		t.Fatal(err)
 	}
-	for _, want := range []struct {
-		socket *os.File
-		text   string
-	}{{kernel, "release"}, {queue, "response"}} { // the holder consumes nothing
+	read := func(socket *os.File) string {
 		buf := make([]byte, 64)
-		_ = want.socket.SetReadDeadline(time.Now().Add(time.Minute))
-		if n, err := want.socket.Read(buf); string(buf[:n]) != want.text {
-			t.Fatalf("got %q, %v; want %q", buf[:n], err, want.text)
+		_ = socket.SetReadDeadline(time.Now().Add(time.Minute))
+		n, err := socket.Read(buf)
+		if err != nil {
+			t.Fatal(err)
 		}
+		return string(buf[:n])
 	}
-	if waited := time.Since(sent); waited < stallChecks*stallCheckEvery {
-		t.Errorf("the holder has waited only %v", waited)
+	if got, waited := read(kernel), time.Since(sent); got != "release" || waited < wait {
+		t.Fatalf("got %q after %v, want release after %v", got, waited, wait)
+	}
+	if got := read(queue); got != "response" {
+		t.Fatalf("got %q, want the response, which the holder must not consume", got)
+	}
+
+	exit()
+	got := read(kernel)
+	if got == "release" { // it may have been repeated
+		got = read(kernel)
+	}
+	if got != "last" {
+		t.Errorf("got %q after the exit, want last", got)
 	}
 }

@@ -96,12 +96,6 @@ func (h *Holder) clear() {
 	clear(h.held)
 }
 
-// writers serve the requests that leave a message for a socket.
-var writers = map[string]func(context.Context, *net.UnixConn, string, *os.File) error{
-	"on-exit":  writeOnExit,
-	"on-stall": writeOnStall,
-}
-
 // serve handles the requests of one client until it disconnects.
 func (h *Holder) serve(ctx context.Context, conn *net.UnixConn) {
 	for {
@@ -110,8 +104,8 @@ func (h *Holder) serve(ctx context.Context, conn *net.UnixConn) {
 			return
 		}
 		verb, name, _ := strings.Cut(text, " ")
-		if write := writers[verb]; write != nil && file != nil {
-			if err := write(ctx, conn, name, file); err != nil {
+		if verb == "on-exit" && file != nil {
+			if err := writeOnExit(ctx, conn, name, file); err != nil {
 				h.log.Warn("message not written", "request", verb, "err", err)
 			}
 			return

@@ -23,7 +23,7 @@ const EveryName = "*"
 var internalNames = func() []string {
 	names := []string{
 		"?*", // a single label, such as the name of a container
-		"*.cluster.local", "*.dns.podman", "*.docker.internal", "*.containers.internal",
+		"*." + dnsmatch.ClusterDomain, "*." + dnsmatch.PodmanDomain, "*.docker.internal", "*.containers.internal",
 		"*.10.in-addr.arpa", "*.127.in-addr.arpa", "*.254.169.in-addr.arpa", "*.168.192.in-addr.arpa", "*.d.f.ip6.arpa",
 	}
 	for n := 16; n < 32; n++ { // RFC 1918

@@ -7,11 +7,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/bulkhead-firewall/bulkhead/internal/firewall/ruleset"
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/netlink"
 )
-
-// maxWait limits how long a response waits for a reader that is behind. Resolvers give up after five seconds.
-const maxWait = 2 * time.Second
 
 // backlog measures for how long the queue has had waiting responses without a break.
 type backlog struct {
@@ -21,7 +19,7 @@ type backlog struct {
 	timer *time.Timer // nil before the first response
 }
 
-// begin is called before a response is processed. Until the backlog ends, overdue is called at intervals of maxWait.
+// begin is called before a response is processed. Until the backlog ends, overdue is called every [ruleset.MaxAnswerWait].
 func (b *backlog) begin(overdue func()) {
 	if b.since.Load() != nil {
 		return
@@ -30,12 +28,12 @@ func (b *backlog) begin(overdue func()) {
 	defer b.mu.Unlock()
 	now := time.Now()
 	b.since.Store(&now)
-	b.timer = time.AfterFunc(maxWait, func() {
+	b.timer = time.AfterFunc(ruleset.MaxAnswerWait, func() {
 		b.mu.Lock()
 		defer b.mu.Unlock()
 		if b.since.Load() == &now {
 			overdue()
-			b.timer.Reset(maxWait)
+			b.timer.Reset(ruleset.MaxAnswerWait)
 		}
 	})
 }

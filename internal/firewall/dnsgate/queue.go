@@ -79,8 +79,6 @@ type Answers struct {
 	// WriteOnExit, if set before Run, releases the queued responses if this process is killed. That also happens when
 	// Run ends.
 	WriteOnExit ExitWriter
-	// WriteOnStall, if set before Run, releases them if this process stops reading.
-	WriteOnStall ExitWriter
 
 	cfg       Config
 	sock      *netlink.Listener
@@ -197,7 +195,11 @@ func (a *Answers) Run(ctx context.Context, learn func(flow.Answer) error) error 
 	if !a.cfg.LogOnly {
 		startReader(a.sock, a.buf, func(b []byte) { a.batch(b, learn) })
 		defer a.backlog.clear()
-		defer a.entrustQueue(ctx)() // ctx ends with the readers
+	}
+	if !a.cfg.LogOnly && a.WriteOnExit != nil {
+		var writer sync.WaitGroup
+		defer writer.Wait() // ctx ends with the readers
+		writer.Go(func() { a.WriteOnExit(ctx, a.duplicate, a.releaseMessage()) })
 	}
 	for _, log := range a.unneeded.logs() {
 		startReader(log.sock, log.buf, func(b []byte) {

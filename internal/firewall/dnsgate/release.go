@@ -5,7 +5,6 @@ import (
 	"encoding/binary"
 	"math"
 	"os"
-	"sync"
 
 	"golang.org/x/sys/unix"
 
@@ -15,23 +14,11 @@ import (
 // ExitWriter has another process write a message to a socket when this process or ctx ends. It returns when ctx ends.
 type ExitWriter func(ctx context.Context, duplicate func() (*os.File, error), message []byte)
 
-// entrustQueue has another process release the waiting responses if this one cannot, until ctx ends.
-func (a *Answers) entrustQueue(ctx context.Context) (wait func()) {
-	var writers sync.WaitGroup
-	if a.WriteOnExit != nil {
-		writers.Go(func() { a.WriteOnExit(ctx, a.duplicate, a.releaseMessage()) })
-	}
-	if a.WriteOnStall != nil && !a.cfg.Closed {
-		writers.Go(func() { a.WriteOnStall(ctx, a.duplicate, nfqAcceptAll()) })
-	}
-	return writers.Wait
-}
-
 // releaseMessage returns the requests that give up the queue. The kernel drops the packets of a queue that loses its
 // reader, so they are accepted first. The requests have no effect once another socket has bound the queue.
 func (a *Answers) releaseMessage() (out []byte) {
 	if !a.cfg.Closed {
-		out = append(nfqResize(0), nfqAcceptAll()...) // further responses pass
+		out = append(nfqResize(0), AcceptAll()...) // further responses pass
 	}
 
 	const commandUnbind = 2 // NFQNL_CFG_CMD_UNBIND
@@ -44,12 +31,12 @@ func (a *Answers) releaseMessage() (out []byte) {
 // them. It may be called from any goroutine.
 func ReleaseWaiting(a *Answers) {
 	if sock := a.bound.Load(); sock != nil {
-		_ = sock.Send(nfqAcceptAll()) // it fails if the queue is closed, and thus empty
+		_ = sock.Send(AcceptAll()) // it fails if the queue is closed, and thus empty
 	}
 }
 
-// nfqAcceptAll returns the requests that accept all queued packets.
-func nfqAcceptAll() (out []byte) {
+// AcceptAll returns the requests that accept all queued packets, when they are written to the socket of the queue.
+func AcceptAll() (out []byte) {
 	// A batch ends at an ID, which the kernel compares in serial number arithmetic. These cover every range of IDs.
 	for _, last := range []uint32{math.MaxInt32, math.MaxUint32, math.MaxInt32} {
 		body := nfqHeader()

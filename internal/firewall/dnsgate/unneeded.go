@@ -2,6 +2,7 @@ package dnsgate
 
 import (
 	"errors"
+	"slices"
 
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/internal/firewall/ruleset"
@@ -39,13 +40,14 @@ func (a *Answers) learnUnneeded(learn func(flow.Answer) error) {
 
 // requested consumes the datagrams of a log. It omits those with answers that the workload did not ask for.
 func (a *Answers) requested(g *guardAnswers) [][]byte {
-	for i := range g.dgrams {
-		d := &g.dgrams[i]
-		answer, _ := flow.ReadAnswer(d.payload)
-		d.learned = len(answer.Addrs)+len(answer.Targets) > 0 && a.cfg.Queried != nil && !a.cfg.Queried(d.from)
-	}
+	g.dgrams = slices.DeleteFunc(g.dgrams, func(d guardDatagram) bool {
+		return hasAnswers(d.payload) && a.cfg.Queried != nil && !a.cfg.Queried(d.from)
+	})
 	return g.all()
 }
+
+// hasAnswers reports whether the header of a DNS message announces an answer (RFC 1035, 4.1.1).
+func hasAnswers(message []byte) bool { return len(message) >= 8 && message[6]|message[7] != 0 }
 
 func (u *unneeded) logs() (out []*guardAnswers) {
 	for _, log := range []*guardAnswers{u.guards, u.embedded} {

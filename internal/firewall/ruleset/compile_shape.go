@@ -22,7 +22,8 @@ type shape struct {
 	deniesClients     bool
 	queuesDNS, closed bool // DNS responses are queued; queued responses are dropped if there is no reader
 	logsInside        bool
-	sorting           sorting
+	sortsAnswers      bool
+	unneededDomain    string
 	targetPorts       string // the result of Spec.targetPorts, as text
 	embedded          bool
 	noQueue           bool
@@ -65,7 +66,8 @@ func (spec Spec) shape() shape {
 	return shape{
 		targetPorts:    targetPorts,
 		logsInside:     spec.logsInside(),
-		sorting:        spec.sorting(),
+		sortsAnswers:   spec.sortsAnswers(),
+		unneededDomain: spec.unneededDomain(),
 		groups:         groups,
 		mode:           spec.Mode,
 		egress:         spec.sideShape(policy.Egress),

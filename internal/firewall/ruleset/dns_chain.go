@@ -21,6 +21,9 @@ const (
 	// AnswersPerSecond limits the DNS responses that are read for a workload whose policy allows names, and thus the
 	// load that it can cause. Responses above the limit pass unread.
 	AnswersPerSecond = 10000
+	// MaxAnswerWait limits how long DNS responses wait for a daemon that is behind or frozen. Resolvers give up after
+	// five seconds.
+	MaxAnswerWait = 2 * time.Second
 	// labelsPerSecond is the limit for other workloads, whose DNS responses are used only to label flows.
 	labelsPerSecond = 1000
 	// PrefixAnswer is the log prefix of the DNS responses that a guard sees.
@@ -63,7 +66,7 @@ func answersChain(spec Spec) *nft.Chain {
 	c.Add("", OnLoopback(false), Accept())
 	wait := GoTo(queueChainName)
 	datagram := wait
-	if spec.sorting().enabled {
+	if spec.sortsAnswers() {
 		datagram = GoTo(sortChainName)
 	}
 	for _, s := range spec.ruleFamilies() {
@@ -115,7 +118,7 @@ func (g guard) answerLogChain() *nft.Chain {
 		from := s.Key(s.SrcAddr()).In("resolvers" + s.Digit())
 		for _, p := range []identity.Protocol{identity.TCP, identity.UDP} {
 			log := []nft.Clause{g.spec.answerLimit(), logAnswer(AnswerGroup(g.ifc))}
-			if p == identity.UDP && g.spec.sorting().enabled {
+			if p == identity.UDP && g.spec.sortsAnswers() {
 				log = []nft.Clause{GoTo(sortChainName)}
 			}
 			sport := sourcePort53(nft.ProtocolNames[int(p)])
@@ -166,9 +169,6 @@ const (
 	queueChainName = "answers_queue"
 	PendingSet     = "answers_unacknowledged"
 	timerSet       = "answers_watchdog"
-
-	// watchdogTime is how long answers are still queued for a reader that does not respond.
-	watchdogTime = 2 * time.Second
 )
 
 // protocolKey is the key of a set that only serves as a timer. It has the protocol twice, because nft aborts when it lists
@@ -189,7 +189,7 @@ func watchdogSets() []*nft.Set {
 			Timeout: NameForever,
 			Comment: "the daemon has not confirmed the last DNS answers",
 		},
-		{Name: timerSet, Key: k, Dynamic: true, Size: size, Timeout: watchdogTime, Comment: "DNS answers wait for the daemon"},
+		{Name: timerSet, Key: k, Dynamic: true, Size: size, Timeout: MaxAnswerWait, Comment: "DNS answers wait for the daemon"},
 	}
 }
 
@@ -199,7 +199,7 @@ func BypassQueue(t *nft.Table) (trip, reset []nft.Change) {
 	if t == nil || t.Set(PendingSet) == nil || t.Set(timerSet) == nil {
 		return nil, nil
 	}
-	pending := nft.Change{Op: nft.AddElements, Table: t, Name: PendingSet, Set: t.Set(PendingSet), Timeout: watchdogTime}
+	pending := nft.Change{Op: nft.AddElements, Table: t, Name: PendingSet, Set: t.Set(PendingSet), Timeout: MaxAnswerWait}
 	for _, p := range []identity.Protocol{identity.TCP, identity.UDP} {
 		var key KeyBuilder
 		key.Proto(uint8(p))
@@ -256,7 +256,7 @@ func fromEmbedded() nft.Clause {
 // embeddedChain logs the responses of [EmbeddedResolver], and queues them like those of other resolvers.
 func embeddedChain(spec Spec) *nft.Chain {
 	c := &nft.Chain{Name: embeddedChainName}
-	if spec.sorting().enabled {
+	if spec.sortsAnswers() {
 		c.Add("", udp(), GoTo(sortChainName))
 	}
 	c.Add("", spec.answerLimit(), logAnswer(EmbeddedGroup))

@@ -1,6 +1,7 @@
 package ruleset
 
 import (
+	"cmp"
 	"fmt"
 	"path"
 	"slices"
@@ -8,6 +9,8 @@ import (
 
 	"github.com/google/nftables/expr"
 
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/dnsmatch"
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -34,21 +37,27 @@ const (
 // UnneededGroup returns the NFLOG group of an interface's unneeded responses in the node's namespace; compare [AnswerGroup].
 func UnneededGroup(ifc Interface) uint16 { return 1<<13 + uint16(ifc.HostIndex)&0x1fff }
 
-// sorting is what the sorting of datagrams depends on.
-type sorting struct {
-	enabled bool
-	domain  string // empty if a rule may need the response for a local name
+// LocalDomain returns the value of [Spec.LocalDomain] for a search list, in a container of an engine or in a pod.
+func LocalDomain(search []string, ofEngine bool) string {
+	switch {
+	case slices.Contains(search, dnsmatch.PodmanDomain):
+		return dnsmatch.PodmanDomain
+	case ofEngine:
+		return SingleLabels
+	}
+	return cmp.Or(identity.ClusterDomainOf(search), dnsmatch.ClusterDomain)
 }
 
-func (spec Spec) sorting() sorting {
-	if spec.LocalDomain == "" || !spec.queuesDNS() {
-		return sorting{}
-	}
+// sortsAnswers reports whether datagrams pass the chain that sorts them.
+func (spec Spec) sortsAnswers() bool { return spec.LocalDomain != "" && spec.queuesDNS() }
+
+// unneededDomain returns the domain whose names skip the queue. It is empty if a rule may need one of them.
+func (spec Spec) unneededDomain() string {
 	isLocal := func(e policy.NameEntry) bool { return mayMatchIn(e.Name, spec.LocalDomain) }
-	if slices.ContainsFunc(spec.Sides.Egress.Names, isLocal) {
-		return sorting{enabled: true}
+	if !spec.sortsAnswers() || slices.ContainsFunc(spec.Sides.Egress.Names, isLocal) {
+		return ""
 	}
-	return sorting{enabled: true, domain: spec.LocalDomain}
+	return spec.LocalDomain
 }
 
 // mayMatchIn reports whether a pattern may match a name in a domain; see [policy.MatchesName].
@@ -83,19 +92,20 @@ var sortChains nft.Interner[sortChainKey, nft.Chain]
 
 // sortChain returns the chain that separates the needed datagrams from the others. It must not be modified.
 // records is the value of [nft.Chain.Records] of the chains that it leads to.
-func (s sorting) sortChain(records bool) *nft.Chain {
-	return sortChains.Get(sortChainKey{s.domain, records}, func() *nft.Chain {
+func (spec Spec) sortChain(records bool) *nft.Chain {
+	domain := spec.unneededDomain()
+	return sortChains.Get(sortChainKey{domain, records}, func() *nft.Chain {
 		c := &nft.Chain{Name: sortChainName, Records: records}
 		unneeded := GoTo(unneededChainName)
-		c.Add("no answers", hasBytes(answerCountAt, 0, 0), unneeded)
+		c.Add("no answers", equalBytes(answerCountAt, 0, 0), unneeded)
 
 		// nftables cannot follow the labels of a name, so each possible end has rules. After the name come its type, the
 		// class IN, and the first answer. That begins with a pointer to the name, or with a copy of it.
-		for _, name := range localNames(s.domain) {
+		for _, name := range localNames(domain) {
 			classAt, answerAt := name.end+2, name.end+4
-			c.Add("", append(slices.Clip(name.match), hasBytes(classAt, 0, 1, 0xc0, 12), isNoAlias(answerAt+2), unneeded)...)
+			c.Add("", append(slices.Clip(name.match), equalBytes(classAt, 0, 1, 0xc0, 12), isNoAlias(answerAt+2), unneeded)...)
 			if typeAt := answerAt + name.end - questionAt; typeAt <= maxOffset {
-				beginsWithLabel := inRange(classAt, []byte{0, 1, 1}, []byte{0, 1, 63})
+				beginsWithLabel := maskedBytes(classAt, []byte{0xff, 0xff, 0xc0}, 0, 1, 0)
 				c.Add("", append(slices.Clip(name.match), beginsWithLabel, isNoAlias(typeAt), unneeded)...)
 			}
 		}
@@ -118,7 +128,7 @@ func localNames(domain string) (out []localName) {
 	case SingleLabels:
 		for size := 1; size <= longestLabel; size++ {
 			rootAt := questionAt + 1 + size
-			out = append(out, localName{[]nft.Clause{hasBytes(questionAt, byte(size)), hasBytes(rootAt, 0)}, rootAt + 1})
+			out = append(out, localName{[]nft.Clause{equalBytes(questionAt, byte(size)), equalBytes(rootAt, 0)}, rootAt + 1})
 		}
 		return out
 	}
@@ -132,7 +142,7 @@ func localNames(domain string) (out []localName) {
 	for at := questionAt + 2; at <= min(questionAt+longestLocalPrefix, maxOffset-len(suffix)-afterName); at++ {
 		name := localName{end: at}
 		for part := range slices.Chunk(suffix, registerSize) {
-			name.match = append(name.match, hasBytes(name.end, part...))
+			name.match = append(name.match, equalBytes(name.end, part...))
 			name.end += len(part)
 		}
 		out = append(out, name)
@@ -151,24 +161,9 @@ func isNoAlias(typeAt int) nft.Clause {
 	}
 }
 
-func hasBytes(at int, value ...byte) nft.Clause {
-	f := transportField(at, len(value))
-	return nft.Clause{Text: fmt.Sprintf("%s %#x", f.Text, value), Exprs: []expr.Any{f.Load(1), Equal(value...)}}
-}
-
-func inRange(at int, first, last []byte) nft.Clause {
-	f := transportField(at, len(first))
-	return nft.Clause{Text: fmt.Sprintf("%s %#x-%#x", f.Text, first, last), Exprs: []expr.Any{
-		f.Load(1),
-		&expr.Cmp{Op: expr.CmpOpGte, Register: 1, Data: first},
-		&expr.Cmp{Op: expr.CmpOpLte, Register: 1, Data: last},
-	}}
-}
-
 // sortingChains returns the chains that sort datagrams in the namespace.
 func (spec Spec) sortingChains() []*nft.Chain {
-	s := spec.sorting()
-	if !s.enabled {
+	if !spec.sortsAnswers() {
 		return nil
 	}
 	needed, unneeded := &nft.Chain{Name: neededChainName}, &nft.Chain{Name: unneededChainName}
@@ -181,17 +176,16 @@ func (spec Spec) sortingChains() []*nft.Chain {
 		unneeded.Add("", OnLoopback(false), Return())
 		unneeded.Add("", AtMost(labelsPerSecond), logAnswer(InsideGroup))
 	}
-	return []*nft.Chain{s.sortChain(false), needed, unneeded}
+	return []*nft.Chain{spec.sortChain(false), needed, unneeded}
 }
 
 // sortingChains returns the chains that sort datagrams on their way to the workload.
 func (g guard) sortingChains() []*nft.Chain {
-	s := g.spec.sorting()
-	if !s.enabled {
+	if !g.spec.sortsAnswers() {
 		return nil
 	}
 	needed, unneeded := &nft.Chain{Name: neededChainName, Records: true}, &nft.Chain{Name: unneededChainName, Records: true}
 	needed.Add("", g.spec.answerLimit(), logAnswer(AnswerGroup(g.ifc)))
 	unneeded.Add("", AtMost(labelsPerSecond), logAnswer(UnneededGroup(g.ifc)))
-	return []*nft.Chain{s.sortChain(true), needed, unneeded}
+	return []*nft.Chain{g.spec.sortChain(true), needed, unneeded}
 }

@@ -219,12 +219,3 @@ func earlyFragment() nft.Clause {
 		},
 	}
 }
-
-// maskedBytes compares some bits at an offset from the transport header.
-func maskedBytes(at int, mask []byte, want ...byte) nft.Clause {
-	f := transportField(at, len(mask))
-	return nft.Clause{
-		Text:  fmt.Sprintf("%s & %#x == %#x", f.Text, mask, want),
-		Exprs: []expr.Any{f.Load(1), Mask(mask...), Equal(want...)},
-	}
-}

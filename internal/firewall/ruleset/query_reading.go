@@ -3,6 +3,7 @@ package ruleset
 import (
 	"encoding/binary"
 	"fmt"
+	"math/big"
 	"slices"
 	"sync"
 
@@ -107,6 +108,20 @@ func clearCurrentByte() nft.Clause { return overwrite(currentByteAt, 0, 0) }
 
 func transportField(at, size int) Field {
 	return packetField(bits("th", at, size), expr.PayloadBaseTransportHeader, at, size)
+}
+
+// equalBytes compares the bytes at an offset from the transport header.
+func equalBytes(at int, want ...byte) nft.Clause {
+	return Family{}.known().Key(transportField(at, len(want))).Is(fmt.Sprintf("%#x", new(big.Int).SetBytes(want)), want)
+}
+
+// maskedBytes is like equalBytes for some of their bits.
+func maskedBytes(at int, mask []byte, want ...byte) nft.Clause {
+	f := transportField(at, len(mask))
+	return nft.Clause{
+		Text:  fmt.Sprintf("%s & %#x == %#x", f.Text, mask, want),
+		Exprs: []expr.Any{f.Load(1), Mask(mask...), Equal(want...)},
+	}
 }
 
 // hasByte matches packets that have a byte at an offset from the transport header.

@@ -105,13 +105,13 @@ var nameErrorsChain = sync.OnceValue(func() *nft.Chain {
 
 	c := &nft.Chain{Name: errorsChain}
 	for at := firstRead; at+framedCountAt <= maxOffset; at++ {
-		isQuery := key(transportField(at+framedCountAt, len(oneQuestion))).Is("0x10000000000", oneQuestion)
+		isQuery := equalBytes(at+framedCountAt, oneQuestion...)
 		otherLength := key(stateField, transportField(at+lowLengthAt, 1)).NotIn(sameLengthSet)
 		c.Add("", isQuery, setNameError(at+framedFlagsAt), otherLength, GoTo(resetChain))
 	}
 
 	const optionsAt, timestampAt = 20, 24
-	hasTimestamps := key(transportField(optionsAt, 4)).Is("0x101080a", []byte{1, 1, 8, 10})
+	hasTimestamps := equalBytes(optionsAt, 1, 1, 8, 10)
 	c.Add("", hasTimestamps, swap("th", expr.PayloadBaseTransportHeader, timestampAt, timestampAt+4, 4))
 	return c
 })

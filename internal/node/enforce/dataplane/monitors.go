@@ -59,10 +59,7 @@ func (w *workload) createMonitors() {
 	w.lookups = lookups.New(w.scope, dp.monitoring.lookups, &w.names.Aliases, lookupOwner{w})
 	w.names.OnAlias = w.awaitAliases
 	w.names.OnResponse = w.lookups.OnResponse
-	if dp.holder.client != nil {
-		w.names.WriteOnExit = dp.holder.client.WriteOnExit
-		w.names.WriteOnStall = dp.holder.client.WriteOnStall
-	}
+	w.names.Holder = dp.holder.client
 	w.tamper = tamper.New(w.scope, &dp.monitoring.tampering, tamperOwner{w})
 	w.usage = usage.New(w.scope, w.flowLog, usage.Sink{
 		Flow: w.onCounted,

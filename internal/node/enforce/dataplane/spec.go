@@ -1,16 +1,13 @@
 package dataplane
 
 import (
-	"cmp"
 	"maps"
 	"net/netip"
 	"slices"
 
 	"github.com/bulkhead-firewall/bulkhead/firewall"
-	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/firewall/nodefilter"
 	"github.com/bulkhead-firewall/bulkhead/internal/firewall/ruleset"
-	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/store"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -28,7 +25,7 @@ func (f *facts) spec() firewall.Spec {
 		Resolvers:        f.resolvers,
 		ResolverBackends: f.dns.backends,
 		HostResolvers:    f.record.HostResolvers,
-		LocalDomain:      localDomain(f.record),
+		LocalDomain:      ruleset.LocalDomain(f.record.Search, f.record.Engine != ""),
 		Queries:          f.queries,
 		Hear:             true, // DNS responses name outside hosts and reveal DNS tunnels
 		AnswersClosed:    f.dropUnreadAnswers,
@@ -47,18 +44,6 @@ func (f *facts) spec() firewall.Spec {
 	spec.Queries = ruleset.KeepQueryHooks(f.activeQueries, spec)
 	spec.IPv6Later = f.startsWithout6(spec.Interfaces)
 	return spec
-}
-
-// localDomain returns the domain in which the engine or the cluster of a workload names its peers.
-func localDomain(r store.Workload) string {
-	const podman = "dns.podman"
-	switch {
-	case slices.Contains(r.Search, podman):
-		return podman
-	case r.Engine != "":
-		return ruleset.SingleLabels
-	}
-	return cmp.Or(identity.ClusterDomainOf(r.Search), "cluster.local")
 }
 
 // filteredInterfaces returns the interfaces to which policy applies. The others get no guard.

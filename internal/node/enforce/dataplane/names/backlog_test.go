@@ -13,6 +13,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/firewall"
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/firewall/ruleset"
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/dnstest"
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/kerneltest"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/dataplane/monitor"
@@ -115,8 +116,8 @@ func TestBacklogConcernsOnePod(t *testing.T) {
 	if got := other.tracker.reader.Stats().Packets; got != 1 {
 		t.Errorf("the other pod's reader has released %d responses, want 1", got)
 	}
-	if got := slow.tracker.Backlog(); got <= maxBacklog {
-		t.Errorf("the backlog of the blocked reader is %v, want more than %v", got, maxBacklog)
+	if got := slow.tracker.Backlog(); got <= ruleset.MaxAnswerWait {
+		t.Errorf("the backlog of the blocked reader is %v, want more than %v", got, ruleset.MaxAnswerWait)
 	}
 
 	resume()

@@ -13,8 +13,8 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/alert"
 	"github.com/bulkhead-firewall/bulkhead/firewall"
 	"github.com/bulkhead-firewall/bulkhead/flow"
+	"github.com/bulkhead-firewall/bulkhead/holder"
 	"github.com/bulkhead-firewall/bulkhead/identity"
-	"github.com/bulkhead-firewall/bulkhead/internal/firewall/dnsgate"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/dataplane/aliases"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/dataplane/monitor"
 	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
@@ -28,7 +28,7 @@ type Tracker struct {
 	OnAlias    func(context.Context) // if set before Follow, it is called before a response with a new alias is delivered
 	Aliases    aliases.Table
 
-	WriteOnExit, WriteOnStall dnsgate.ExitWriter // nil without a holder
+	Holder *holder.Client // if set before Follow, it releases the responses that wait for a killed or frozen daemon
 
 	scope   monitor.Scope
 	changed func() // called when there are names to store

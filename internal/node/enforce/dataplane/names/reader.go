@@ -8,6 +8,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/firewall"
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/internal/firewall/dnsgate"
+	"github.com/bulkhead-firewall/bulkhead/internal/firewall/ruleset"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/telemetry"
 )
 
@@ -97,7 +98,12 @@ func (t *Tracker) open(ctx context.Context, ns *firewall.Namespace, spec firewal
 	t.scope.Warn("answers", warning)
 	a.Asked = t.Query
 	a.OnResponse = t.OnResponse
-	a.WriteOnExit, a.WriteOnStall = t.WriteOnExit, t.WriteOnStall
+	if h := t.Holder; h != nil {
+		if !cfg.Closed {
+			h = h.WithStallMessage(ruleset.MaxAnswerWait, dnsgate.AcceptAll())
+		}
+		a.WriteOnExit = h.WriteOnExit
+	}
 	t.reader = &reader{Answers: a, cfg: cfg, allow: func(answer flow.Answer) error {
 		err := t.Allow(ns, answer)
 		t.scope.NetlinkErrors.Count(telemetry.NetlinkNames, err)

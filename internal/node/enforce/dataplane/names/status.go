@@ -9,6 +9,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/firewall/dnsgate"
+	"github.com/bulkhead-firewall/bulkhead/internal/firewall/ruleset"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -77,9 +78,6 @@ func (t *Tracker) Fill() (table, queue float64) {
 	return t.known.Fill(), queue
 }
 
-// maxBacklog is the backlog at which the daemon counts as behind. Resolvers begin to repeat their queries then.
-const maxBacklog = 2 * time.Second
-
 // Backlog returns for how long DNS responses have been waiting for the daemon without a break.
 func (t *Tracker) Backlog() time.Duration {
 	if a := t.answers.Load(); a != nil {
@@ -100,7 +98,7 @@ func (t *Tracker) reportErrors() {
 		if n := s.Failed - r.failed; n > 0 && text == "" {
 			text = fmt.Sprintf("%s: names of %d DNS answers could not be applied", t.scope, n)
 		}
-		if !r.cfg.Hear && s.Overruns > r.overruns || t.Backlog() > maxBacklog { // a full log also leaves responses unseen
+		if !r.cfg.Hear && s.Overruns > r.overruns || t.Backlog() > ruleset.MaxAnswerWait { // a full log also leaves responses unseen
 			text = fmt.Sprintf("%s: the daemon is behind with its DNS answers, so new addresses of allowed names may be denied; "+
 				"give bulkheadd more CPU, or let the workload cache its lookups", t.scope)
 		}
