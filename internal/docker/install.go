@@ -95,18 +95,18 @@ func (in Installer) installWrapper(ctx context.Context, h *host, c call) (change
 	return changed, obstacle, nil
 }
 
-// Uninstall lets Docker start containers without bulkheadd, and starts those that were refused.
+// Uninstall lets Docker start containers without bulkheadd, and restarts those that were refused.
 func (in Installer) Uninstall(ctx context.Context) error {
 	err := errors.Join(in.removeWrapper(), in.unregister(ctx))
 	in.startRefused(ctx)
 	return err
 }
 
-// startRefused takes the place of bulkheadd once containers can start without it. A failure is only printed, because
-// the installation itself has succeeded.
+// startRefused takes the place of bulkheadd once containers can start without it, so it follows their restart policies:
+// the user may have abandoned the others long ago. A failure is only printed, because the installation itself has succeeded.
 func (in Installer) startRefused(ctx context.Context) {
 	if in.Daemon == nil || in.DryRun {
 		return
 	}
-	StartAllRefused(ctx, defaultSocket, in.Socket, in.Out)
+	awaitStarts(ctx, defaultSocket, in.Socket, false, in.Out)
 }

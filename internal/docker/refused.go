@@ -36,6 +36,8 @@ const (
 	maxConcurrentStarts = 8
 )
 
+var errLeftToUser = errors.New("no restart policy is in effect for it; start it if you still need it, or remove it")
+
 // refusedDir returns the directory of the notes, which lies beside the daemon's socket.
 func refusedDir(socket string) string { return socket + ".refused" }
 
@@ -65,15 +67,22 @@ func StartRefused(ctx context.Context, dockerSocket, socket string, started func
 	}
 	var errs []error
 	for name, reason := range r.failed {
-		errs = append(errs, fmt.Errorf("start the container %s: %s", name, reason))
+		if !errors.Is(reason, errLeftToUser) {
+			errs = append(errs, fmt.Errorf("start the container %s: %w", name, reason))
+		}
 	}
 	return errors.Join(errs...)
 }
 
-// StartAllRefused takes the place of bulkheadd once containers can start without it. It repeats [StartRefused] as long as
-// that makes progress, which it prints. A user has asked for it, so it needs no restart policy, except for the first run of a
-// container: that may be a job which the user has repeated since. It returns the names of the containers that did not start, sorted.
+// StartAllRefused is for the emergency switch without a daemon. Its user wants the application back, so it needs no
+// restart policy, except for the first run of a container: that may be a job which the user has repeated since. It prints
+// its progress, and returns the names of the containers that did not start, sorted.
 func StartAllRefused(ctx context.Context, dockerSocket, socket string, out io.Writer) (notStarted []string) {
+	return awaitStarts(ctx, dockerSocket, socket, true, out)
+}
+
+// awaitStarts repeats [StartRefused] as long as that makes progress. For all, see [StartAllRefused].
+func awaitStarts(ctx context.Context, dockerSocket, socket string, all bool, out io.Writer) (notStarted []string) {
 	waiting := notes(socket)
 	if len(waiting) == 0 {
 		return nil
@@ -82,7 +91,7 @@ func StartAllRefused(ctx context.Context, dockerSocket, socket string, out io.Wr
 	r := newRestarter(dockerSocket, socket, func(name string) {
 		fmt.Fprintf(out, "started the container %s, whose restart Bulkhead had refused\n", name)
 	})
-	r.all = true
+	r.all = all
 
 	quarantines := downtime.Files(socket).Quarantines()
 	r.waits = func(id string) bool {
@@ -112,11 +121,11 @@ func StartAllRefused(ctx context.Context, dockerSocket, socket string, out io.Wr
 		if c, err := readContainer(r.dir(id)); err == nil {
 			name = c.name()
 		}
-		r.failed[name] = "Docker has not started it"
+		r.failed[name] = errors.New("dockerd has not started it")
 	}
 	notStarted = slices.Sorted(maps.Keys(r.failed))
 	for _, name := range notStarted {
-		fmt.Fprintf(out, "the container %s did not start: %s\n", name, r.failed[name])
+		fmt.Fprintf(out, "the container %s did not start: %v\n", name, r.failed[name])
 	}
 	return notStarted
 }
@@ -140,11 +149,11 @@ type restarter struct {
 
 	mu      sync.Mutex
 	started func(name string)
-	failed  map[string]string // by name, why the last attempt failed
+	failed  map[string]error // by name, why the last attempt failed
 }
 
 func newRestarter(dockerSocket, socket string, started func(name string)) *restarter {
-	return &restarter{dockerSocket: dockerSocket, socket: socket, started: started, failed: map[string]string{}}
+	return &restarter{dockerSocket: dockerSocket, socket: socket, started: started, failed: map[string]error{}}
 }
 
 func (r *restarter) dir(id string) string { return filepath.Join(r.dataRoot, "containers", id) }
@@ -198,10 +207,10 @@ func (r *restarter) resume(ctx context.Context, dir string, refusedAt time.Time)
 	case err != nil: // it was removed
 		return true
 	case c.restarts():
-	case !r.all || !c.failedToStart(): // it was stopped or started meanwhile, or is left to the user
+	case !c.failedToStart(): // it was stopped or started meanwhile
 		return true
-	case !c.HasBeenStartedBefore && !c.hasRestartPolicy():
-		r.fail(c.name(), "it has never run; start it if you still need it, or remove it")
+	case !r.all || !c.HasBeenStartedBefore && !c.hasRestartPolicy():
+		r.fail(c.name(), errLeftToUser)
 		return true
 	}
 	action := "/start"
@@ -224,7 +233,7 @@ func (r *restarter) resume(ctx context.Context, dir string, refusedAt time.Time)
 	}
 	all, err := readContainers(r.dataRoot)
 	if err != nil {
-		r.fail("dependent of "+c.name(), err.Error())
+		r.fail("dependent of "+c.name(), err)
 	}
 	done = true
 	for _, other := range all {
@@ -252,12 +261,12 @@ func (r *restarter) post(ctx context.Context, c container, action string) bool {
 			r.started(c.name())
 		}
 	default:
-		r.fail(c.name(), resp.Status+"; docker inspect shows the reason")
+		r.fail(c.name(), errors.New(resp.Status+"; docker inspect shows the reason"))
 	}
 	return true
 }
 
-func (r *restarter) fail(name, reason string) {
+func (r *restarter) fail(name string, reason error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.failed[name] = reason

@@ -63,15 +63,15 @@ func TestStartAllRefused(t *testing.T) {
 func TestWhichRefusedContainersStart(t *testing.T) {
 	const failed, ran, stopped = `"State": {"Error": "refused"}`, `"HasBeenStartedBefore": true`, `"HasBeenManuallyStopped": true`
 	for _, tt := range []struct {
-		name, policy       string
-		state              []string
-		byDaemon, bySwitch string
+		name, policy                    string
+		state                           []string
+		byDaemon, byInstaller, bySwitch string
 	}{
-		{"docker restart", "always", []string{failed, ran, stopped}, "started", "started"},
-		{"stopped in its restart loop", "always", []string{ran, stopped}, "left", "left"},
-		{"docker start", "no", []string{failed, ran, stopped}, "left", "started"},
-		{"docker compose up", "unless-stopped", []string{failed}, "left", "started"},
-		{"docker run", "no", []string{failed}, "left", "named"},
+		{"docker restart", "always", []string{failed, ran, stopped}, "started", "started", "started"},
+		{"stopped in its restart loop", "always", []string{ran, stopped}, "left", "left", "left"},
+		{"docker start", "no", []string{failed, ran, stopped}, "left", "named", "started"},
+		{"docker compose up", "unless-stopped", []string{failed}, "left", "named", "started"},
+		{"docker run", "no", []string{failed}, "left", "named", "named"},
 	} {
 		root := t.TempDir()
 		socket, dockerSocket, dir := filepath.Join(root, "api.sock"), filepath.Join(root, "d.sock"), filepath.Join(root, "containers", "c")
@@ -105,9 +105,11 @@ func TestWhichRefusedContainersStart(t *testing.T) {
 			return []string{"left", "started"}[starts.Swap(0)]
 		}
 		byDaemon := outcome(func() bool { return StartRefused(t.Context(), dockerSocket, socket, func(string) {}) != nil })
+		byInstaller := outcome(func() bool { return len(awaitStarts(t.Context(), dockerSocket, socket, false, io.Discard)) > 0 })
 		bySwitch := outcome(func() bool { return len(StartAllRefused(t.Context(), dockerSocket, socket, io.Discard)) > 0 })
-		if byDaemon != tt.byDaemon || bySwitch != tt.bySwitch {
-			t.Errorf("%s: got %s by the daemon and %s by the switch, want %s and %s", tt.name, byDaemon, bySwitch, tt.byDaemon, tt.bySwitch)
+		got, want := []string{byDaemon, byInstaller, bySwitch}, []string{tt.byDaemon, tt.byInstaller, tt.bySwitch}
+		if !slices.Equal(got, want) {
+			t.Errorf("%s: got %q by the daemon, the installer and the switch, want %q", tt.name, got, want)
 		}
 		server.Close()
 	}
