@@ -7,20 +7,22 @@ import (
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/files/downtime"
 )
 
-// A call that has taken probeAfter is joined by a trivial one. If that gets no response within probeTimeout, the daemon
-// is frozen, and not only busy.
+// How long a daemon may leave a call without any response before it counts as frozen. Docker calls three times for one
+// container, so the calls that can be lost have less patience with a daemon that was frozen before.
 const (
-	probeAfter   = time.Second
-	probeTimeout = 3 * time.Second
+	frozenAfter      = 4 * time.Second
+	stillFrozenAfter = 500 * time.Millisecond
 )
 
 var errFrozen = errors.New("bulkheadd does not respond")
 
 // whileResponsive returns a context that ends after the timeout, or when the daemon turns out to be frozen. It is for the
-// calls without which a container may start or end.
-func whileResponsive(c *Config) (context.Context, context.CancelFunc) {
+// calls without which a container may start, run or end. After a quarter of the patience, a trivial call joins the first,
+// to tell a frozen daemon from one that is only busy.
+func whileResponsive(c *Config, patience time.Duration) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithTimeout(context.Background(), c.Timeout)
 	ctx, giveUp := context.WithCancelCause(ctx)
 	var prober sync.WaitGroup
@@ -28,11 +30,12 @@ func whileResponsive(c *Config) (context.Context, context.CancelFunc) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-time.After(probeAfter):
+		case <-time.After(patience / 4):
 		}
-		probe, end := context.WithTimeout(ctx, probeTimeout)
+		probe, end := context.WithTimeout(ctx, patience*3/4)
 		defer end()
-		if errors.Is(call(probe, c, api.CNIRequest{Command: "STATUS"}), context.DeadlineExceeded) {
+		if errors.Is(call(probe, c, api.CNIRequest{Command: "STATUS"}), context.DeadlineExceeded) && ctx.Err() == nil {
+			downtime.Files(c.Socket).NoteFrozen()
 			giveUp(errFrozen)
 		}
 	})
@@ -43,10 +46,14 @@ func whileResponsive(c *Config) (context.Context, context.CancelFunc) {
 	}
 }
 
-// callOptional is like callWithTimeout for such a call.
+// callOptional is like callWithTimeout for a call that can be lost.
 func callOptional(c *Config, req api.CNIRequest) error {
 	c, _ = c.effective()
-	ctx, cancel := whileResponsive(c)
+	patience := frozenAfter
+	if downtime.Files(c.Socket).WasFrozen() {
+		patience = stillFrozenAfter
+	}
+	ctx, cancel := whileResponsive(c, patience)
 	defer cancel()
 	return call(ctx, c, req)
 }

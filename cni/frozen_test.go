@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/files/downtime"
 )
 
 func TestOptionalCallWaitsOnlyForAResponsiveDaemon(t *testing.T) {
@@ -26,7 +27,7 @@ func TestOptionalCallWaitsOnlyForAResponsiveDaemon(t *testing.T) {
 				server := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 					var req api.CNIRequest
 					if json.NewDecoder(r.Body).Decode(&req) == nil && req.Command == "DEL" {
-						time.Sleep(probeAfter + probeTimeout + time.Second)
+						time.Sleep(frozenAfter + time.Second)
 					}
 					w.WriteHeader(http.StatusNoContent)
 				})}
@@ -37,6 +38,21 @@ func TestOptionalCallWaitsOnlyForAResponsiveDaemon(t *testing.T) {
 			err = callOptional(c, api.CNIRequest{Command: "DEL"})
 			if frozen && !errors.Is(err, errFrozen) || !frozen && err != nil {
 				t.Errorf("got %v", err)
+			}
+			files := downtime.Files(c.Socket)
+			if got := files.WasFrozen(); got != frozen {
+				t.Errorf("noted as frozen: %t", got)
+			}
+			if !frozen {
+				return
+			}
+
+			c.Timeout = frozenAfter // only a shorter patience ends the next call with errFrozen
+			if err := callOptional(c, api.CNIRequest{Command: "DEL"}); !errors.Is(err, errFrozen) {
+				t.Errorf("the next call: got %v", err)
+			}
+			if err := files.Beat(time.Now().Add(2 * time.Second)); err != nil || files.WasFrozen() {
+				t.Errorf("the note outlasts a heartbeat; error: %v", err)
 			}
 		})
 	}

@@ -119,6 +119,13 @@ func HookStart(c *Config, req api.CNIRequest) error {
 	return daemonError("ADD", err, c)
 }
 
+// HookOffer lets the daemon apply rules to a container that has no network yet. The container starts in any case, because
+// it has nothing to filter. If the call fails, the daemon adopts it when its engine connects it.
+func HookOffer(c *Config, req api.CNIRequest) {
+	req.Command = "ADD"
+	_ = callOptional(c, req)
+}
+
 // rootless reports whether the caller runs in a user namespace in which the node's root is not mapped.
 func rootless() bool {
 	// The initial user namespace maps all IDs. The owner of the first process proves nothing there.

@@ -72,7 +72,7 @@ func add(c *Config, req api.CNIRequest) error {
 
 // addOrJournal journals the attachment if the daemon is unavailable, unless the container is in quarantine.
 func addOrJournal(c *Config, req api.CNIRequest, why exemption) error {
-	ctx, cancel := whileResponsive(c)
+	ctx, cancel := whileResponsive(c, frozenAfter)
 	defer cancel()
 	err := call(ctx, c, req)
 	if !isUnavailable(err) {
@@ -149,7 +149,7 @@ func Check(args *skel.CmdArgs) error {
 	if e != nil {
 		return e
 	}
-	err := callWithTimeout(c, req)
+	err := callOptional(c, req)
 	switch {
 	case api.HasCode(err, api.Conflict) || api.HasCode(err, api.NotFound):
 		return daemonError("CHECK", err, c)

@@ -130,22 +130,11 @@ func (rt ociRuntime) attach(c *cni.Config, dataRoot string) error {
 	}
 	req := api.CNIRequest{ContainerID: rt.id, NetNS: fmt.Sprintf("/proc/%d/ns/net", state.PID), RuntimeConfig: details}
 	if !ownNetwork {
-		offer(c, req)
+		cni.HookOffer(c, req)
 		return nil
 	}
 	err = cni.HookStart(c, req)
 	return prepareRetry(c, found, err)
-}
-
-// offer lets the daemon apply rules to a container that has no network yet. The container starts in any case, because it
-// has nothing to filter. If the call fails, the daemon adopts it when Docker connects it.
-func offer(c *cni.Config, req api.CNIRequest) {
-	ctx, cancel := context.WithTimeout(context.Background(), c.Timeout)
-	defer cancel()
-	client := api.NewClient(c.Socket)
-	defer client.Close()
-	req.Command = "ADD"
-	_ = client.CNI(ctx, req)
 }
 
 // prepareRetry arranges another start of a container if err means that the daemon is down. It returns the start's error.

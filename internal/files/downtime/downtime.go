@@ -30,6 +30,7 @@ const (
 	failedSuffix    = ".failed"
 
 	quarantinesSuffix = ".quarantines"
+	frozenSuffix      = ".frozen"
 )
 
 // heartbeatSlack is how long [Files.Beat] may take.
@@ -51,6 +52,15 @@ func (f Files) LastBeat() time.Time {
 	text, _ := os.ReadFile(f.path(heartbeatSuffix))
 	at, _ := time.Parse(time.RFC3339, string(text))
 	return at
+}
+
+// NoteFrozen records that the daemon has not responded. The note only saves time, so an error is ignored.
+func (f Files) NoteFrozen() { _ = f.write(f.path(frozenSuffix), true) }
+
+// WasFrozen reports whether [Files.NoteFrozen] was called since the last heartbeat.
+func (f Files) WasFrozen() bool {
+	noted, ok := read(f.path(frozenSuffix), new(bool))
+	return ok && noted.After(f.LastBeat())
 }
 
 // Settings are what the emergency switch needs to know of the daemon.
