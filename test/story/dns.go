@@ -17,7 +17,10 @@ var outsideNames = []string{"api.pay.example", aliasName, "db.vendor.example"}
 // aliasName is a CNAME, whose target changes when it moves.
 const aliasName = "www.assets.example"
 
-// A zone has the records of the outside names. It is safe for concurrent use.
+// localNames exist in a cluster and in a Compose project. Nobody calls their address.
+var localNames = []string{"db.shop.svc.cluster.local", "db"}
+
+// A zone has the records of the outside and local names. It is safe for concurrent use.
 type zone struct {
 	family family
 
@@ -43,6 +46,9 @@ func (z *zone) resolve(name string) (addr netip.Addr, canonical string) {
 	}
 	if i := slices.Index(outsideNames, name); i >= 0 {
 		addr = netip.MustParseAddr(fmt.Sprintf(z.family.named, 130+20*i+z.moves[name]))
+	}
+	if slices.Contains(localNames, name) {
+		addr = netip.MustParseAddr(fmt.Sprintf(z.family.services, 250))
 	}
 	return addr, canonical
 }

@@ -1,10 +1,15 @@
 package story
 
 import (
+	"errors"
 	"maps"
+	"math/rand/v2"
+	"os/exec"
 	"slices"
 	"syscall"
 	"time"
+
+	"golang.org/x/sys/unix"
 )
 
 // storeDelay is the age at which what a daemon has learned outlasts a crash.
@@ -88,4 +93,75 @@ func (p *player) startUnattended(args []string) {
 	p.checkLaw(2, func(k *checker) {
 		k.require(t, "failure-policy", (refusal == nil) == (args[1] == "starts"), "want a pod that %s, got the error %v", args[1], refusal)
 	})
+}
+
+// freezeAt returns the number of actions after which the story of a seed freezes its daemon. Half of the stories end
+// before that. It has dice of its own, so that it changes no other draw.
+func freezeAt(seed uint64) int { return 1 + rand.New(rand.NewPCG(seed, 5)).IntN(2*drawsPerStory) }
+
+// freezeDaemon suspends the daemon of the user's host while its pods look up names.
+func (p *player) freezeDaemon([]string) {
+	if p.partitioned {
+		return
+	}
+	var local, outside []*probe
+	t := p.change("freeze-daemon", func(t *turn) {
+		local, outside = p.repeatedQueries(t.before)
+		defer freeze(p.terminal.daemon)()
+
+		// While the holder is frozen too, nothing releases a response from the queue. So these must have skipped it.
+		thawHolder := freeze(p.terminal.ruleHolder)
+		sendProbes(local)
+		thawHolder()
+
+		sendProbes(outside)
+		p.flight.sweep()
+	})
+	p.checkLaw(2, func(k *checker) {
+		for _, q := range local {
+			k.require(t, "frozen-local-lookup", q.passed, "%s gets no response for the local name %s", q.call.client, q.call.server)
+		}
+		for _, q := range outside {
+			k.require(t, "frozen-lookup", q.passed, "%s gets no response for %s", q.call.client, q.call.server)
+		}
+	})
+}
+
+// repeatedQueries returns queries that teach the daemon of the user's host nothing. They are the lookups that its pods
+// have just made, and those of the same pods for a local name that exists and for one that does not.
+func (p *player) repeatedQueries(m matrix) (local, outside []*probe) {
+	names := []string{localNames[0], "absent.shop.svc.cluster.local"}
+	if p.compose {
+		names = []string{localNames[1], "absent"}
+	}
+	add := func(list []*probe, client, name string, once bool) []*probe {
+		q := p.queryFor(call{client, name, lookup}, name)
+		q.expected, q.once = true, once
+		return append(list, q)
+	}
+
+	for _, c := range p.calls() {
+		if !c.byName() || p.tried[c].state != p.stateOf(c) || m.verdicts[c.lookup()].passes != yes || p.newest(c.client).host != p.terminal {
+			continue
+		}
+		for _, name := range names {
+			local = add(local, c.client, name, true)
+		}
+		outside = add(outside, c.client, c.server, p.has("holder")) // without a holder, only a repeated query is answered
+	}
+	return local, outside
+}
+
+// freeze suspends a program, unless it is nil, and returns when all of its threads have stopped.
+func freeze(cmd *exec.Cmd) (thaw func()) {
+	if cmd == nil {
+		return func() {}
+	}
+	must(cmd.Process.Signal(syscall.SIGSTOP))
+	err := error(unix.EINTR)
+	for errors.Is(err, unix.EINTR) {
+		err = unix.Waitid(unix.P_PID, cmd.Process.Pid, new(unix.Siginfo), unix.WSTOPPED|unix.WEXITED|unix.WNOWAIT, nil)
+	}
+	must(err)
+	return func() { must(cmd.Process.Signal(syscall.SIGCONT)) }
 }

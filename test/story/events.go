@@ -75,6 +75,8 @@ var events = []*action{
 	{name: "crash", args: "SERVICE before|after", weight: 2, take: (*player).crash, draw: func(g *generator) []string {
 		return []string{"crash " + g.service().id + " " + g.pick("before", "after")}
 	}},
+	// The daemon is frozen for a moment, and the pods that call names keep looking them up. See [freezeAt].
+	{name: "freeze-daemon", take: (*player).freezeDaemon},
 	// A pod starts while the daemon is down. The failure policy auto allows that only if nothing is enforced.
 	{name: "start-unattended", args: "SERVICE starts|waits", take: (*player).startUnattended},
 	{name: "wait", args: "DURATION", take: func(p *player, args []string) {

@@ -99,7 +99,10 @@ func generate(seed uint64, platform string) result {
 			if steps := a.draw(g); len(steps) > 0 {
 				g.met(a.name)
 				take(steps...)
-				i++
+				if i++; i == freezeAt(seed) {
+					g.met("freeze-daemon")
+					take("freeze-daemon")
+				}
 			}
 		}
 		g.conclude(take)

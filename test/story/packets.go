@@ -30,6 +30,7 @@ type probe struct {
 	opposite bool // see verdict.split
 	backDoor bool // it only matters if it passes
 	insists  bool // a query that is repeated after a negative answer
+	once     bool // a query that is never repeated, and passes with any response
 
 	viaService bool
 
@@ -191,7 +192,7 @@ func sendProbes(probes []*probe) {
 		}
 		if time.Since(repeated) > time.Second {
 			repeated = time.Now()
-			for _, p := range awaited {
+			for _, p := range filter(awaited, func(p *probe) bool { return !p.once }) {
 				p.transmit()
 			}
 		}
@@ -216,7 +217,7 @@ func collect(probes []*probe, limit time.Duration) (pending []*probe) {
 		case p.query != nil:
 			response := make([]byte, 1500)
 			n, err := unix.Read(p.fd, response)
-			if p.passed = err == nil && (p.call.isEcho() || hasRecords(response[:n])); !p.passed && p.insists {
+			if p.passed = err == nil && (p.call.isEcho() || p.once || hasRecords(response[:n])); !p.passed && p.insists {
 				pending = append(pending, p)
 			}
 		default:
