@@ -2,6 +2,7 @@ package docker
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -18,6 +19,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/internal/files/downtime"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/count"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 )
 
 // Docker does not repeat a start that failed, whatever the restart policy. The wrapper therefore leaves a note for each
@@ -36,7 +38,7 @@ const (
 	maxConcurrentStarts = 8
 )
 
-var errLeftToUser = errors.New("no restart policy is in effect for it; start it if you still need it, or remove it")
+var errLeftToUser = errors.New("start it if you still need it, or remove it")
 
 // refusedDir returns the directory of the notes, which lies beside the daemon's socket.
 func refusedDir(socket string) string { return socket + ".refused" }
@@ -209,8 +211,11 @@ func (r *restarter) resume(ctx context.Context, dir string, refusedAt time.Time)
 	case c.restarts():
 	case !c.failedToStart(): // it was stopped or started meanwhile
 		return true
-	case !r.all || !c.HasBeenStartedBefore && !c.hasRestartPolicy():
-		r.fail(c.name(), errLeftToUser)
+	case !c.HasBeenStartedBefore && (!r.all || !c.hasRestartPolicy()):
+		r.fail(c.name(), fmt.Errorf("it has never run; %w", errLeftToUser))
+		return true
+	case !r.all:
+		r.fail(c.name(), fmt.Errorf("it has no restart policy; %w", errLeftToUser))
 		return true
 	}
 	action := "/start"
@@ -261,7 +266,9 @@ func (r *restarter) post(ctx context.Context, c container, action string) bool {
 			r.started(c.name())
 		}
 	default:
-		r.fail(c.name(), errors.New(resp.Status+"; docker inspect shows the reason"))
+		reason := struct{ Message string }{resp.Status}
+		_ = json.NewDecoder(io.LimitReader(resp.Body, maxFile)).Decode(&reason) // otherwise the status is the reason
+		r.fail(c.name(), errors.New(quote.Text(reason.Message)))
 	}
 	return true
 }

@@ -37,7 +37,7 @@ func TestStartAllRefused(t *testing.T) {
 	mux.HandleFunc("/containers/{id}/start", func(w http.ResponseWriter, r *http.Request) {
 		switch id := r.PathValue("id"); {
 		case id == "broken", id == "a-client" && slices.Contains(notes(socket), "a"):
-			w.WriteHeader(http.StatusInternalServerError)
+			http.Error(w, `{"message": "port is already allocated"}`, http.StatusInternalServerError)
 			return
 		case id == "a", id == "b":
 			both.Done()
@@ -57,6 +57,9 @@ func TestStartAllRefused(t *testing.T) {
 	got := StartAllRefused(t.Context(), dockerSocket, socket, &out)
 	if !slices.Equal(got, []string{"broken"}) || strings.Count(out.String(), "started the container") != 3 {
 		t.Errorf("not started: %q, want only broken; output:\n%s", got, &out)
+	}
+	if want := "broken did not start: port is already allocated"; !strings.Contains(out.String(), want) {
+		t.Errorf("the output lacks %q:\n%s", want, &out)
 	}
 }
 
