@@ -25,6 +25,7 @@ func TestEmbeddedResolver(t *testing.T) {
 		t.Run(fmt.Sprint(c), func(t *testing.T) {
 			l := newDNSLab(t, true, web...)
 			l.hostResolvers = []netip.Addr{l.resolver.addr(c.v6)}
+			l.localDomain = ruleset.SingleLabels
 			l.serveEmbedded(c.network)
 			spec := l.spec(policy.Enforce)
 			spec.Redirected = c.redirected
@@ -51,6 +52,14 @@ func TestEmbeddedResolver(t *testing.T) {
 					t.Fatalf("allowed %v, want %v", got, want)
 				}
 			}
+
+			if c.network == "udp" {
+				before := l.answers.Stats().Packets
+				lookUp(t, conn, "db", dnsmessage.TypeA)
+				if l.answers.Stats().Packets > before {
+					t.Error("the response for a single label was queued")
+				}
+			}
 		})
 	}
 }
@@ -65,7 +74,7 @@ func (l *dnsLab) serveEmbedded(network string) {
 	embedded := &testZone{}
 	embedded.serve(func(name string, kind dnsmessage.Type) []dnsmessage.Resource {
 		out := []dnsmessage.Resource{recordA(name, 60, netip.MustParseAddr("10.78.9.9"))}
-		if name == "local.example.com" {
+		if name == "local.example.com" || name == "db" {
 			return out
 		}
 		conn, err := (&testWorkload{path: l.node.path}).dial(network, netip.AddrPortFrom(l.hostResolvers[0], 53), kerneltest.Patience(true))
