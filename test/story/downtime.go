@@ -117,7 +117,7 @@ func (p *player) freezeDaemon([]string) {
 		sendProbes(outside)
 		p.flight.sweep()
 	})
-	p.checkLaw(2, func(k *checker) {
+	p.checkLaw(7, func(k *checker) {
 		for _, q := range local {
 			k.require(t, "frozen-local-lookup", q.passed, "%s gets no response for the local name %s", q.call.client, q.call.server)
 		}
