@@ -75,8 +75,9 @@ func (k *checker) modeIsSet(t *turn, c *command) {
 	}
 
 	for _, s := range k.running() {
-		// In Kubernetes, the mode of a namespace leaves those of single services alone.
-		named := k.includes(c.subject(), c.project(), s.id) || c.has("--all") || len(c.args) == 1 && s.project == c.project() && !k.kubernetes
+		// In Kubernetes, the mode of a namespace leaves the lower modes of single services alone.
+		inProject := len(c.args) == 1 && s.project == c.project() && (!k.kubernetes || t.after.modes[s.id] == "enforce")
+		named := k.includes(c.subject(), c.project(), s.id) || c.has("--all") || inProject
 		if named && c.mode() != "default" {
 			k.require(t, "mode", t.after.modes[s.id] == c.mode(), "%s has the mode %s after exit code 0", s.id, t.after.modes[s.id])
 		}

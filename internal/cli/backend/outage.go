@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -22,22 +23,47 @@ func stopsBlocking(l api.ModeLabel) bool {
 	return err == nil && mode != policy.Enforce && l.Service != kube.ModeLimit
 }
 
-// warnOfOwnModes names the services that go on enforcing, because their own modes override that of their namespace.
-func (b *Cluster) warnOfOwnModes(ctx context.Context, p *plan, labels []api.ModeLabel) {
-	own := []string{api.ModeFromAnnotation, api.ModeFromAll, api.ModeFromApplication, api.ModeFromService, api.ModeFromResponse}
-	for _, l := range labels {
-		if l.Service != "" || !stopsBlocking(l) {
+// planServiceModes removes the stricter modes of single services, which would override the lower mode of their namespace.
+// A live "protect" gives one to each service.
+func (b *Cluster) planServiceModes(ctx context.Context, p *plan, l api.ModeLabel) error {
+	if l.Service != "" || !stopsBlocking(l) {
+		return nil
+	}
+	edits, err := b.namespaceEdits(ctx, []api.ModeLabel{l})
+	if err != nil {
+		return err
+	}
+	live := edits[0].before
+	wanted, _ := policy.ParseMode(l.Mode) // stopsBlocking has parsed it
+	isStricter := func(word string) bool {
+		mode, err := policy.ParseMode(word)
+		return err != nil || mode > wanted // under an invalid value, the previous one stays active
+	}
+
+	// An annotation that a controller would restore stays, so that it does not prevent the rest of the change.
+	declared := kube.ModeLabels(nil, live.Annotations)
+	for _, service := range slices.Sorted(maps.Keys(declared)) {
+		if service == kube.ModeLimit || !isStricter(declared[service]) {
 			continue
 		}
-		modes, _ := b.daemon.Modes(ctx) // the label must also be writable while no daemon answers
-		for _, m := range modes {
-			inNamespace := strings.HasPrefix(m.Service, l.Namespace+"/")
-			if inNamespace && m.Mode == policy.Enforce.String() && slices.Contains(own, m.Source) {
-				p.warnings = append(p.warnings, fmt.Sprintf("%s still blocks, because it has its own mode; run: kubectl %s",
-					m.Service, command.Mode(m.Service, l.Mode)))
-			}
+		removal := edit{live, live.clone()}
+		removal.after.setMode(service, "")
+		if manager := managedBy(removal); manager != "" {
+			p.warnings = append(p.warnings, fmt.Sprintf("%s/%s keeps the mode %s, because %s manages its annotation; change that in your repository",
+				l.Namespace, service, declared[service], manager))
+		} else {
+			p.labels = append(p.labels, api.ModeLabel{Namespace: l.Namespace, Service: service})
 		}
 	}
+
+	modes, _ := b.daemon.Modes(ctx) // the label must also be writable while no daemon answers
+	for _, m := range modes {
+		isOwn := m.ByCommand && m.Source != api.ModeFromAll // other namespaces have that one too
+		if isOwn && strings.HasPrefix(m.Service, l.Namespace+"/") && isStricter(m.Mode) {
+			p.overrides = append(p.overrides, m.Service)
+		}
+	}
+	return nil
 }
 
 // withModeRemedy adds to the refusal of a lower mode what the user can do instead.

@@ -66,13 +66,36 @@ func TestDeclaredEnforceNamesTheEmergencySwitch(t *testing.T) {
 	}
 }
 
-func TestModeOfNamespaceNamesServicesThatStillBlock(t *testing.T) {
+func TestLowerModeOfNamespaceRemovesStricterOnes(t *testing.T) {
 	c := newCluster(t, dbPolicy("db", "a", ""))
 	c.apply(api.ApplyRequest{Mode: "enforce", Services: []string{"shop/db"}})
+	c.apply(api.ApplyRequest{Mode: "learn", Services: []string{"shop/web"}})
+	if _, err := c.node.Query.Apply(t.Context(), api.ApplyRequest{Mode: "enforce", Services: []string{"shop/api"}}); err != nil {
+		t.Fatal(err)
+	}
+	before := c.dump()
+
+	c.apply(modeOfShop("alert"))
+	c.wantMode("shop/db", "alert", api.ModeFromLabel)
+	c.wantMode("shop/api", "alert", api.ModeFromLabel)
+	c.wantMode("shop/web", "learn", api.ModeFromAnnotation)
+
+	c.apply(undoing(0))
+	c.wantObjects(before)
+	c.wantMode("shop/db", "enforce", api.ModeFromAnnotation)
+	c.wantMode("shop/api", "enforce", api.ModeFromService)
+}
+
+func TestLowerModeOfNamespaceKeepsManagedAnnotation(t *testing.T) {
+	c := newCluster(t, "{apiVersion: v1, kind: Namespace, metadata: {name: shop, "+
+		"annotations: {mode.bulkhead.dev/db: enforce, mode.bulkhead.dev/api: enforce}, managedFields: [{manager: kustomize-controller, "+
+		"operation: Apply, fieldsV1: {'f:metadata': {'f:annotations': {'f:mode.bulkhead.dev/db': {}}}}}]}}")
 	got := c.apply(modeOfShop("alert")).Warnings
-	if want := "kubectl bulkhead mode shop/db alert"; len(got) != 1 || !strings.HasSuffix(got[0], want) {
+	if want := "shop/db keeps the mode enforce, because Flux"; len(got) != 1 || !strings.HasPrefix(got[0], want) {
 		t.Errorf("got the warnings %q, want one with %q", got, want)
 	}
+	c.wantMode("shop/db", "enforce", api.ModeFromAnnotation)
+	c.wantMode("shop/api", "alert", api.ModeFromLabel)
 }
 
 func TestModeUnderEmergencySwitchNamesIt(t *testing.T) {

@@ -87,8 +87,12 @@ func (b *Cluster) plan(ctx context.Context, r api.ApplyRequest) (*plan, error) {
 	if err := b.planModes(ctx, p, r); err != nil {
 		return nil, err
 	}
+	for _, l := range r.ModeLabels {
+		if err := b.planServiceModes(ctx, p, l); err != nil {
+			return nil, err
+		}
+	}
 	b.planLimits(ctx, p)
-	b.warnOfOwnModes(ctx, p, r.ModeLabels)
 	return p, nil
 }
 

@@ -9,7 +9,11 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
+	"github.com/bulkhead-firewall/bulkhead/internal/directory"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/count"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
+	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
 // activeWithin is how long "allow", "deny" and "undo" wait for the nodes.
@@ -32,6 +36,30 @@ func (a *app) awaitServices(ctx context.Context, affected func(api.ServiceMode) 
 			return ctx.Err()
 		}
 	}
+}
+
+// checkLowered returns an error if a service that was given a mode below enforce still blocks calls. On a host, the mode
+// of a command overrides all others. In Kubernetes it is a label or an annotation, which does not.
+func (a *app) checkLowered(ctx context.Context, mode string, isNamed func(service string) bool) error {
+	if a.Kube == nil || mayEnforce(mode) {
+		return nil
+	}
+	modes, _ := a.RawClient().Modes(ctx) // the change itself succeeded
+	if a.Backend.IsTeam() {              // its rows are published later
+		return nil
+	}
+	var blocking []string
+	for _, m := range modes {
+		if m.Mode == policy.Enforce.String() && m.Service != "*" && m.Life != string(directory.Gone) && isNamed(m.Service) {
+			blocking = append(blocking, m.Service+" ("+origin(m)+")")
+		}
+	}
+	if len(blocking) == 0 {
+		return nil
+	}
+	const maxNamed = 5
+	return cli.Refused("another setting still enforces %s; to end an outage now, turn on the emergency switch: %s",
+		count.List(blocking, maxNamed), a.Suggest(command.AllModes(policy.Learn.String()).String()))
 }
 
 // reportFailedWorkloads warns if a stored change could not be applied to some of the node's workloads, and returns an

@@ -41,7 +41,8 @@ func (a *app) mode() *cobra.Command {
   default  remove the mode set by command, so that policies, Namespace labels and the configuration apply
 
 As "kubectl bulkhead", the command sets the label of a Namespace or, for one service, an annotation on it.
-The mode of a namespace also overrides stricter modes that its policies carry, until you set it to default.
+Lowering the mode of a namespace removes the stricter modes of its services, and overrides those that its policies
+carry until you set it to default. The command exits with 3 if a service still blocks calls.
 On a host, --namespace selects the current services of a namespace, Compose project, Swarm stack or Nomad job.
 
 If enforce would block recorded connections, the command lists them and asks for confirmation. It exits
@@ -123,9 +124,14 @@ func (a *app) setServiceMode(cmd *cobra.Command, service, mode string, f modeFla
 	case emergency:
 		return a.run(cmd, &Change{Request: request, urgent: true, Yes: true, within: f.within, wait: switchWait})
 	case f.within != 0 || len(services) > 1:
-		return a.run(cmd, &Change{Request: request, mode: mode, members: members, Yes: f.yes, within: f.within})
+		err = a.run(cmd, &Change{Request: request, mode: mode, members: members, Yes: f.yes, within: f.within})
+	default:
+		err = a.setMode(cmd, &Change{Request: request, mode: mode, members: members, Yes: f.yes})
 	}
-	return a.setMode(cmd, &Change{Request: request, mode: mode, members: members, Yes: f.yes})
+	if err != nil {
+		return err
+	}
+	return a.checkLowered(cmd.Context(), mode, func(s string) bool { return service == "*" || slices.Contains(services, s) })
 }
 
 // modeTargets returns the stored names whose mode a command sets: that of a service, an application or a future service.
@@ -185,7 +191,10 @@ func (a *app) setNamespaceMode(cmd *cobra.Command, args []string, c *Change) err
 		label.Mode = "" // removes the label
 	}
 	c.Request.ModeLabels = []api.ModeLabel{label}
-	return a.run(cmd, c)
+	if err := a.run(cmd, c); err != nil || c.DryRun {
+		return err
+	}
+	return a.checkLowered(cmd.Context(), c.mode, func(s string) bool { return strings.HasPrefix(s, label.Namespace+"/") })
 }
 
 func (a *app) completeMode(cmd *cobra.Command, args []string, typed string) ([]string, cobra.ShellCompDirective) {
