@@ -1,6 +1,7 @@
 package backend
 
 import (
+	"cmp"
 	"context"
 	"sync"
 	"time"
@@ -30,7 +31,7 @@ func processClock() func() history.Moment {
 
 // awaitConfirmation makes a written change the pending one, and starts to watch its deadline. It does not block.
 func (b *Cluster) awaitConfirmation(ctx context.Context, done written, within time.Duration) *api.Pending {
-	g := history.Generation{Number: uint64(time.Now().Unix()), Who: b.kube.User(ctx)}
+	g := history.Generation{Number: cmp.Or(done.entry.number, uint64(time.Now().Unix())), Who: b.kube.User(ctx)}
 	p := &b.pending
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -9,16 +9,9 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/change"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/history"
-	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 )
 
-// objectHistory returns the daemon's history of API objects, limited to the selected namespace.
-func (b *Cluster) objectHistory(ctx context.Context) (history.Log, error) {
-	h, err := b.daemon.ObjectHistory(ctx)
-	return history.OfObjects(h, b.options.Scope()), err
-}
-
-// history merges the changes of objects with the daemon's generations, newest first.
+// history merges the commands, the changes of objects by other tools and the daemon's generations, newest first.
 func (b *Cluster) history(ctx context.Context, limit int) ([]api.Generation, error) {
 	list, err := b.daemon.History(ctx, limit)
 	if b.graphs.Load() != nil { // a team sees only its own journal
@@ -27,16 +20,36 @@ func (b *Cluster) history(ctx context.Context, limit int) ([]api.Generation, err
 	if err != nil {
 		return nil, err
 	}
-	h, err := b.daemon.ObjectHistory(ctx)
-	h.Changes = append(h.Changes, h.Earlier...)
-	more, _ := history.OfObjects(h, b.options.Scope()).List(limit) // this log is in memory, so listing it cannot fail
-	b.attribute(ctx, more, h.Changes)
-	list = append(list, more...)
-	slices.SortStableFunc(list, func(a, b api.Generation) int { return b.Time.Compare(a.Time) })
-	if limit > 0 {
-		list = list[:min(limit, len(list))]
+	h, err := b.joinedHistory(ctx)
+
+	// Only the daemon can confirm what the journal of a team says.
+	for _, c := range h.commands {
+		i := slices.IndexFunc(h.changes, func(x *joinedChange) bool { return x.command == c })
+		if !c.Concerns(b.options.Scope()) || (i < 0 && c.journal.Namespace != centralJournal) {
+			continue
+		}
+		row := c.Row()
+		if row.Who == "" && i >= 0 {
+			row.Who = h.changes[i].Who
+		}
+		list = slices.DeleteFunc(list, func(g api.Generation) bool { return c.made(g.Number, g.Time) })
+		list = append(list, row)
 	}
-	return list, err
+
+	others, _ := history.OfObjects(h.only(isOfOtherTool), b.options.Scope()).List(limit) // this log is in memory, so listing it cannot fail
+	list = append(list, others...)
+	slices.SortStableFunc(list, func(a, b api.Generation) int { return b.Time.Compare(a.Time) })
+	return limited(list, limit), err
+}
+
+func isOfOtherTool(c *joinedChange) bool { return c.command == nil }
+
+// limited returns the first rows of a list, or all if limit is 0.
+func limited(list []api.Generation, limit int) []api.Generation {
+	if limit > 0 {
+		return list[:min(limit, len(list))]
+	}
+	return list
 }
 
 func (b *Cluster) journalHistory(ctx context.Context, limit int) ([]api.Generation, error) {
@@ -44,33 +57,25 @@ func (b *Cluster) journalHistory(ctx context.Context, limit int) ([]api.Generati
 	if err != nil {
 		return nil, err
 	}
-	return history.OfEntries(j.entries, func(history.Entry) bool { return true }).List(limit)
+	list := []api.Generation{}
+	for _, e := range j.entries {
+		list = append(list, e.Row())
+	}
+	return limited(list, limit), nil
 }
 
-// historyWith returns the history that a number belongs to, and its changes of objects if it is the daemon's.
-func (b *Cluster) historyWith(ctx context.Context, number uint64) (history.Log, []api.ObjectChange, error) {
-	if number < history.FirstEntry {
-		h, err := b.daemon.ObjectHistory(ctx)
-		h.Changes = append(h.Changes, h.Earlier...)
-		return history.OfObjects(h, b.options.Scope()), h.Changes, err
-	}
-	matches := func(e history.Entry) bool { return e.Number == number }
-	j, err := b.findJournal(ctx, matches)
-	if err != nil {
-		return history.Log{}, nil, err
-	}
-	return history.OfEntries(j.entries, matches), nil, nil
-}
-
+// objectChange returns a command, or a change of objects by another tool.
 func (b *Cluster) objectChange(ctx context.Context, number uint64) ([]api.Generation, error) {
-	objects, changes, err := b.historyWith(ctx, number)
+	c, h, err := b.findCommand(ctx, number)
 	if err != nil {
 		return nil, err
 	}
-	g, err := objects.Show(number)
-	rows := []api.Generation{g}
-	b.attribute(ctx, rows, changes)
-	return rows, err
+	if c != nil {
+		g, err := history.OfEntries([]history.Entry{*c.Entry}, anyEntry).Show(c.Number)
+		return []api.Generation{g}, err
+	}
+	g, err := history.OfObjects(h.only(isOfOtherTool), b.options.Scope()).Show(number)
+	return []api.Generation{g}, err
 }
 
 // planRollback restores objects to their state after a change, or before the latest one. It returns nil if the
@@ -80,11 +85,7 @@ func (b *Cluster) planRollback(ctx context.Context, r api.ApplyRequest) (*plan, 
 	if r.Pending != 0 || (numbered && *r.Generation < history.FirstObjectChange) {
 		return nil, nil
 	}
-	if numbered && *r.Generation >= history.FirstEntry {
-		return nil, api.Errorf(api.BadRequest, "%d is the number of a single change; to revert it: %s",
-			*r.Generation, command.Undo(*r.Generation))
-	}
-	objects, err := b.objectHistory(ctx)
+	h, err := b.joinedHistory(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -92,14 +93,31 @@ func (b *Cluster) planRollback(ctx context.Context, r api.ApplyRequest) (*plan, 
 	if err != nil {
 		return nil, err
 	}
+
+	// The numbers of commands and those of the daemon do not compare, so a rollback to a command gets only the later changes.
+	changes, to := h.seen, r.Generation
+	var second uint64 // of the state to restore, in Unix time
+	switch {
+	case !numbered:
+		changes = h.only(h.isFollowed)
+	case *to >= history.FirstEntry:
+		if changes, err = h.after(*to); err != nil {
+			return nil, err
+		}
+		second, to = *to/entriesPerSecond, &changes.Since
+	default:
+		second = *to
+	}
+	objects := history.OfObjects(changes, b.options.Scope())
 	if !numbered && history.GenerationIsLatest(newest, objects) {
 		return nil, nil
 	}
-	past, err := objects.Rollback(r.Generation)
+
+	past, err := objects.Rollback(to)
 	if err != nil {
 		return nil, err
 	}
-	if numbered && len(newest) > 0 && uint64(newest[0].Time.Unix()) > past.Generation {
+	if numbered && len(newest) > 0 && uint64(newest[0].Time.Unix()) > second {
 		past.Warnings = append(past.Warnings, fmt.Sprintf(
 			"the nodes store the later generation %d, which stays; see: kubectl bulkhead policy history", newest[0].Number))
 	}

@@ -48,7 +48,8 @@ func configMaps(namespace string) string { return "/api/v1/namespaces/" + namesp
 // and an administrator may run the undo, so such an entry must stay within what the team can change itself.
 func mayHold(namespace string, e history.Entry) bool {
 	outside := func(p api.PolicyText) bool { return p.Namespace != namespace || !kinds[p.Kind].namespaced }
-	return namespace == centralJournal || (len(e.Modes)+len(e.Overrides) == 0 && !slices.ContainsFunc(e.Policies, outside))
+	onlyPolicies := len(e.Modes)+len(e.Overrides)+len(e.Generations) == 0
+	return namespace == centralJournal || (onlyPolicies && !slices.ContainsFunc(slices.Concat(e.Policies, e.Steps), outside))
 }
 
 // readJournal returns the journal of a namespace, which is empty if it does not exist.

@@ -73,7 +73,16 @@ func (b *Cluster) record(ctx context.Context, r api.ApplyRequest, p *plan, done 
 
 // entryOf returns the content of the entry of a change.
 func entryOf(r api.ApplyRequest, done written) history.Entry {
-	e := history.Entry{Cause: cmp.Or(r.Do, "apply"), Message: r.Message, Overrides: done.overrides}
+	e := history.Entry{
+		Began: done.began, Cause: cmp.Or(r.Do, "apply"), Message: r.Message, Overrides: done.overrides, Generations: done.generations,
+	}
+	if steps := slices.Concat(done.first, done.last); len(steps) > len(done.edits()) {
+		for _, s := range steps {
+			if s.isOfPolicy() {
+				e.Steps = append(e.Steps, api.PolicyText{PolicyName: s.object().name(), Before: s.before.version(), After: s.after.version()})
+			}
+		}
+	}
 	for _, x := range done.edits() {
 		o := x.object()
 		if o.Kind != "Namespace" {

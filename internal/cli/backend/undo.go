@@ -131,14 +131,16 @@ func (b *Cluster) writeUndo(ctx context.Context, r api.ApplyRequest, p *plan, ed
 	// Exemptions return first, because the restored objects might otherwise be enforced for a moment.
 	exemptions := maps.Clone(p.undo.entry.Overrides)
 	maps.DeleteFunc(exemptions, func(_, mode string) bool { return mode == policy.Enforce.String() })
-	if err := b.setByCommand(ctx, exemptions); err != nil {
+	var first written
+	if err := b.setByCommand(ctx, exemptions, &first); err != nil {
 		return done, err
 	}
 	if done, err = b.writeChange(ctx, r, p, edits); err != nil {
 		return done, err
 	}
+	done.generations = append(done.generations, first.generations...)
 	if len(exemptions) < len(p.undo.entry.Overrides) {
-		if err := b.setByCommand(ctx, p.undo.entry.Overrides); err != nil {
+		if err := b.setByCommand(ctx, p.undo.entry.Overrides, &done); err != nil {
 			return done, withSuffix(err, "; the objects are restored, but not the modes set by command; run the command again")
 		}
 	}
@@ -160,14 +162,16 @@ func (b *Cluster) withdraw(ctx context.Context, change uint64) error {
 }
 
 // setByCommand gives services modes that the daemons store. That of all services sorts first, as it replaces the others.
-func (b *Cluster) setByCommand(ctx context.Context, modes map[string]string) error {
+func (b *Cluster) setByCommand(ctx context.Context, modes map[string]string, done *written) error {
 	for _, service := range slices.Sorted(maps.Keys(modes)) {
 		if service != allServices && modes[service] == modes[allServices] {
 			continue
 		}
-		if _, err := b.daemon.Apply(ctx, api.ApplyRequest{Mode: modes[service], Services: []string{service}}); err != nil {
+		result, err := b.daemon.Apply(ctx, api.ApplyRequest{Mode: modes[service], Services: []string{service}})
+		if err != nil {
 			return err
 		}
+		done.generations = append(done.generations, generationOf(result)...)
 	}
 	return nil
 }

@@ -38,30 +38,66 @@ func (b *Cluster) findJournal(ctx context.Context, matches func(history.Entry) b
 	return &journal{}, nil
 }
 
+// findCommand returns the command that has a number, or a part of which a daemon has given that number. If there is none,
+// it returns the history of objects instead, unless the number is that of a generation.
+func (b *Cluster) findCommand(ctx context.Context, n uint64) (*cause, *joinedHistory, error) {
+	switch {
+	case n < history.FirstObjectChange:
+		g, _ := b.daemon.Generation(ctx, n) // the daemon reports an unknown one when it gets the request
+		for _, c := range b.commandsIn(ctx, centralJournal) {
+			if c.made(n, g.Time) {
+				return c, nil, nil
+			}
+		}
+		return nil, nil, nil
+	case n >= history.FirstEntry: // this needs no daemon
+		j, err := b.findJournal(ctx, func(e history.Entry) bool { return e.Number == n })
+		if err != nil {
+			return nil, nil, err
+		}
+		if i := indexOf(j.entries, n); i >= 0 {
+			return &cause{&j.entries[i], j}, nil, nil
+		}
+	}
+
+	h, err := b.joinedHistory(ctx)
+	if err != nil && n < history.FirstEntry {
+		return nil, nil, err
+	}
+	c, err := h.commandOf(n)
+	if c == nil && n >= history.FirstEntry {
+		err = history.Unknown(n)
+	}
+	return c, h, err
+}
+
+func anyEntry(history.Entry) bool { return true }
+
 // findTarget returns change n or, if n is 0, the user's latest change in the selected namespace. It returns nil if that
 // is a generation of the daemon.
 func (b *Cluster) findTarget(ctx context.Context, n uint64) (*target, error) {
-	matches := func(e history.Entry) bool { return e.Number == n }
-	switch {
-	case n == 0:
-		user, scope := b.kube.User(ctx), b.options.Scope()
-		matches = func(e history.Entry) bool {
-			return e.Who == user && (scope == "" || e.Scope == scope || slices.Contains(e.Namespaces(), scope))
-		}
-	case n < history.FirstObjectChange:
-		return nil, nil
-	case n < history.FirstEntry:
-		return b.observedTarget(ctx, n)
+	if n == 0 {
+		return b.latestTarget(ctx)
 	}
+	switch c, h, err := b.findCommand(ctx, n); {
+	case err != nil:
+		return nil, err
+	case c != nil:
+		return targetIn(c.journal.Namespace, c.journal.entries, c.Number, anyEntry)
+	case h != nil:
+		return b.observedTarget(ctx, h, n)
+	}
+	return nil, nil
+}
 
-	j, err := b.findJournal(ctx, matches)
-	if err != nil {
+func (b *Cluster) latestTarget(ctx context.Context) (*target, error) {
+	user := b.kube.User(ctx)
+	isOwn := func(e history.Entry) bool { return e.Who == user && e.Concerns(b.options.Scope()) }
+	j, err := b.findJournal(ctx, isOwn)
+	if err != nil || b.generationIsLatest(ctx, j) {
 		return nil, err
 	}
-	if n == 0 && b.generationIsLatest(ctx, j) {
-		return nil, nil
-	}
-	return targetIn(j.Namespace, j.entries, n, matches)
+	return targetIn(j.Namespace, j.entries, 0, isOwn)
 }
 
 func targetIn(journal string, entries []history.Entry, n uint64, own func(history.Entry) bool) (*target, error) {
@@ -90,40 +126,22 @@ func (b *Cluster) generationIsLatest(ctx context.Context, j *journal) bool {
 	return p.Reversal.Change.Time.After(since) && p.Reversal.Change.Who == b.kube.User(ctx)
 }
 
-// observedTarget returns a change from the daemon's history of objects, which includes the changes of other tools.
-func (b *Cluster) observedTarget(ctx context.Context, n uint64) (*target, error) {
-	entries, err := b.observedSince(ctx, n)
-	if err != nil {
-		return nil, err
-	}
-	t, err := targetIn(centralJournal, entries, n, func(history.Entry) bool { return false })
-	if err != nil {
-		return nil, err
-	}
-
-	// If the plugin made the change, its review decisions belong to the entry in the journal.
-	same := func(e history.Entry) bool {
-		return sameItems(e.Policies, t.entry.Policies) && sameItems(e.Modes, t.entry.Modes)
-	}
-	j, err := b.findJournal(ctx, same)
-	if err != nil || len(j.entries) == 0 {
-		return t, nil
-	}
-	return targetIn(j.Namespace, j.entries, j.entries[slices.IndexFunc(j.entries, same)].Number, same)
-}
-
-func sameItems[T comparable](a, b []T) bool {
-	return len(a) == len(b) && !slices.ContainsFunc(a, func(item T) bool { return !slices.Contains(b, item) })
-}
-
-// observedSince returns the daemon's history of objects in the selected namespace, back to change n. The daemon keeps
-// only the versions that were replaced, so the result of an edit comes from the next one, or from the live object.
-func (b *Cluster) observedSince(ctx context.Context, n uint64) (entries []history.Entry, err error) {
-	h, err := b.daemon.ObjectHistory(ctx)
-	if slices.ContainsFunc(h.Earlier, func(c api.ObjectChange) bool { return c.Number == n }) {
+// observedTarget returns a change that another tool has made.
+func (b *Cluster) observedTarget(ctx context.Context, h *joinedHistory, n uint64) (*target, error) {
+	if slices.ContainsFunc(h.seen.Earlier, func(c api.ObjectChange) bool { return c.Number == n }) {
 		return nil, api.Errorf(api.NotFound, "change %d cannot be undone, because the daemon has not followed all changes since; "+
-			"use the number in its message, if it has one, or apply the earlier manifests", n)
+			"apply the earlier manifests", n)
 	}
+	entries, err := b.observedSince(ctx, h.only(h.isFollowed), n)
+	if err != nil {
+		return nil, err
+	}
+	return targetIn(centralJournal, entries, n, anyEntry)
+}
+
+// observedSince returns a history of objects in the selected namespace, back to change n. The daemon keeps only the
+// versions that were replaced, so the result of an edit comes from the next one, or from the live object.
+func (b *Cluster) observedSince(ctx context.Context, h api.ObjectHistory, n uint64) (entries []history.Entry, err error) {
 	selected := func(namespace string) bool { return b.options.Scope() == "" || b.options.Scope() == namespace }
 	next := map[api.PolicyName]*object{}
 	for _, c := range h.Changes {

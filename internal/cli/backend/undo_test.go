@@ -197,15 +197,3 @@ func TestUndoByTeam(t *testing.T) {
 		c.wantRefusal(undoing(result.Change), tt.want)
 	}
 }
-
-func TestHistoryNamesTheCommand(t *testing.T) {
-	c := newCluster(t, dbPolicy("db", "api", ""))
-	c.nameUser()
-	result := c.apply(api.ApplyRequest{Files: files(dbPolicy("db", "web", "")), Message: "for the new site"})
-
-	list, err := c.client.History(t.Context(), 1)
-	want := fmt.Sprintf("Policy shop/db (change %d: for the new site)", result.Change)
-	if err != nil || len(list) != 1 || list[0].Message != want || list[0].Who != c.backend.kube.User(t.Context()) {
-		t.Errorf("got %+v, %v; want a change by the user with the message %q", list, err, want)
-	}
-}

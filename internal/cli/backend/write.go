@@ -19,8 +19,10 @@ type written struct {
 	last     []step          // the edits that had to wait for that removal, if any
 	warnings []string
 
-	overrides map[string]string // the modes that cleared removed, by service
-	entry     recorded
+	began       time.Time
+	overrides   map[string]string // the modes that cleared removed, by service
+	generations []uint64          // that the daemons have made for the change
+	entry       recorded
 }
 
 func (w written) edits() []edit { return netEdits(slices.Concat(w.first, w.last)) }
@@ -37,6 +39,7 @@ func (b *Cluster) writeChange(ctx context.Context, r api.ApplyRequest, p *plan, 
 			done.warnings = []string{"the change is stored, but may not be active: " + err.Error()}
 		}
 	}
+	done.began = time.Now()
 	firstPlan := p
 	firstEdits := edits
 	removal := api.ApplyRequest{Mode: api.ModeDefault, Services: p.overrides, Message: r.Message, ConfirmWithin: r.ConfirmWithin}
@@ -63,6 +66,7 @@ func (b *Cluster) writeChange(ctx context.Context, r api.ApplyRequest, p *plan, 
 			b.warnOfOrder(b.awaitNodes(ctx, nil)) // the removal travels by gossip, and could overtake the objects
 		}
 		done.cleared, err = b.daemon.Apply(ctx, removal)
+		done.generations = generationOf(done.cleared)
 	}
 	if r.ConfirmWithin == "" {
 		done.cleared.Pending = nil // this request asked for no confirmation, so a pending change is another client's
@@ -77,6 +81,14 @@ func (b *Cluster) writeChange(ctx context.Context, r api.ApplyRequest, p *plan, 
 		err = errors.Join(err, b.takeBack(ctx, done))
 	}
 	return done, err
+}
+
+// generationOf returns the number of a daemon's change as a list of one, which is empty if the request changed nothing.
+func generationOf(r api.ApplyResult) []uint64 {
+	if r.Change == 0 {
+		return nil
+	}
+	return []uint64{r.Change}
 }
 
 // extendDeadline returns the time for confirming a removal of overrides that precedes the policies. The deadline of the

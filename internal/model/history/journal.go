@@ -3,6 +3,7 @@ package history
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
@@ -17,6 +18,7 @@ const FirstEntry = 1000 * FirstObjectChange
 // they cannot tell where a command begins and ends.
 type Entry struct {
 	Number   uint64    `json:"number"`
+	Began    time.Time `json:"began,omitzero"`
 	Time     time.Time `json:"time"`
 	Who      string    `json:"who,omitempty"`
 	Scope    string    `json:"scope,omitempty"` // the namespace that the command had selected
@@ -28,6 +30,34 @@ type Entry struct {
 	Policies  []api.PolicyText  `json:"policies,omitempty"`
 	Modes     []api.ModeEdit    `json:"modes,omitempty"`
 	Overrides map[string]string `json:"overrides,omitempty"` // the modes set by command that it removed, by service
+
+	// These identify its parts in the history of a daemon.
+	Steps       []api.PolicyText `json:"steps,omitempty"`       // all writes of policies, if some had intermediate versions
+	Generations []uint64         `json:"generations,omitempty"` // in which it changed modes set by command
+}
+
+// Writes returns the edits of policies as a daemon sees them.
+func (e *Entry) Writes() []api.PolicyText {
+	if len(e.Steps) > 0 {
+		return e.Steps
+	}
+	return e.Policies
+}
+
+// Concerns reports whether an entry selected or changed a namespace. "" stands for all.
+func (e *Entry) Concerns(namespace string) bool {
+	return namespace == "" || e.Scope == namespace || slices.Contains(e.Namespaces(), namespace)
+}
+
+// Row describes the entry for a list.
+func (e *Entry) Row() api.Generation {
+	g, _ := OfEntries([]Entry{*e}, func(Entry) bool { return true }).find(e.Number) // this log is in memory, and has it
+	out := row(g)
+	out.Changes = nil
+	if out.Message = changedNames(g); e.Message != "" {
+		out.Message = strings.TrimSpace(out.Message + " (" + e.Message + ")")
+	}
+	return out
 }
 
 // Namespaces returns the namespaces that an entry changes. "" stands for cluster-wide policies.

@@ -12,6 +12,11 @@ const CauseCluster = "cluster"
 // ErrNothingToUndo means that the history has no change of a user that is still in effect.
 var ErrNothingToUndo = api.Errorf(api.NotFound, "there is no change left to undo; see: bulkhead policy history")
 
+// Unknown returns the error for a number that the history lacks.
+func Unknown(n uint64) error {
+	return api.Errorf(api.NotFound, "change %d is not known, or not kept any more; see: bulkhead policy history", n)
+}
+
 // Target is a change that is to be undone.
 type Target struct {
 	Generation
@@ -49,7 +54,7 @@ func (l Log) target(n uint64, wanted func(*Generation) bool) (*Target, error) {
 	case g == nil && n == 0:
 		return nil, ErrNothingToUndo
 	case g == nil:
-		return nil, api.Errorf(api.NotFound, "change %d is not known, or not kept any more; see: bulkhead policy history", n)
+		return nil, Unknown(n)
 	case undoneBy[n] != 0:
 		return nil, api.Errorf(api.Conflict, "change %d is undone already, by change %d; nothing was changed", n, undoneBy[n])
 	case n == 0 && g.Cause == CauseCluster:
