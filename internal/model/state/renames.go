@@ -143,7 +143,7 @@ func (p composeProject) renamedServices(words directory.Words) (out []Rename) {
 			Reason: fmt.Sprintf("no policy is enforced for %s, which is newer than the protected %s, which has stopped",
 				service, count.List(former, maxRenamed)),
 			Advice: fmt.Sprintf("if it is meant to be open: %s; if it was %s, carry the policies over: %s",
-				command.Mode(service, policy.Learn.String()), former[0], command.RenameService(former[0], service)),
+				command.Mode(service, policy.Learn.String()), former[0], command.CarryPolicies(former[0], service)),
 		})
 	}
 	return out

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -54,7 +55,7 @@ func (m *mapper) check(input, mapped []policy.Policy) ([]string, error) {
 	shared, pairs := m.divide(c.withOverlaps(c.universe.Pods))
 	for _, d := range directions {
 		for _, subject := range pairs {
-			if !subject.assumed || len(m.projects) == 0 { // on a host, a policy without a project is that of a shared service
+			if len(m.projects) == 0 || !standsForShared(subject, pairs, input) {
 				c.checkTarget(subject, d)
 				c.checkUnmoved(subject.source, d, false)
 			}
@@ -64,6 +65,16 @@ func (m *mapper) check(input, mapped []policy.Policy) ([]string, error) {
 		}
 	}
 	return c.problems, nil
+}
+
+// standsForShared reports whether a pod of a project has nothing but the labels of a container outside all projects. On a
+// host, a policy without a project is that of a shared service, and no container of the project is expected to match it.
+func standsForShared(subject pair, pairs []pair, input []policy.Policy) bool {
+	own := subject.source.Workload.Labels
+	isAssumed := func(p pair) bool { return p.assumed && maps.Equal(p.source.Workload.Labels, own) }
+	selectsIt := func(p policy.Policy) bool { return maps.Equal(p.Spec.PodSelector.MatchLabels, own) }
+	hasOnlyProject := len(own) == 1
+	return subject.assumed || (!hasOnlyProject && slices.ContainsFunc(pairs, isAssumed) && !slices.ContainsFunc(input, selectsIt))
 }
 
 // checkTarget compares one end of a pod of the target with that of its counterpart in the source.

@@ -179,6 +179,11 @@ func ForgetFlows(services ...string) Command { return of(kindForgetFlows, servic
 // Apply applies the policies in a file or folder.
 func Apply(path string) Command { return of(kindApply).Option("-f", path) }
 
+// CarryPolicies gives a renamed project or service the policies of its former name, and enforces them.
+func CarryPolicies(from, to string) Command {
+	return of(kindApply).Option("--map", from+"="+to).Option("--mode", "enforce")
+}
+
 // Delete deletes policies.
 func Delete(policies ...string) Command { return of(kindDelete, policies...) }
 
