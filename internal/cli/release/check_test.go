@@ -202,6 +202,9 @@ func TestEnds(t *testing.T) {
 	balancer := web() + service("web", "type: LoadBalancer, "+port)
 	const ranges = "type: LoadBalancer, externalTrafficPolicy: Local, loadBalancerSourceRanges: [192.0.2.0/24], "
 	scraped := strings.Replace(web(), "{labels:", `{annotations: {prometheus.io/scrape: "true", prometheus.io/port: "90"}, labels:`, 1)
+	enforced := func(name string, pod ...string) string {
+		return deployment(name, "", pod...) + strings.Replace(wall, "podSelector: {}", "podSelector: {matchLabels: {app: "+name+"}}", 1)
+	}
 	mesh := object("v1", "Namespace", "shop, labels: {istio.io/dataplane-mode: ambient}", "")
 	route := object("networking.k8s.io/v1", "Ingress", "a, annotations: {bulkhead.dev/route-client: 192.0.2.0/24}",
 		"spec: {defaultBackend: {service: {name: db, port: {name: admin}}}}")
@@ -227,6 +230,10 @@ func TestEnds(t *testing.T) {
 		{name: "node port", release: web() + service("web", "type: NodePort, "+port), want: "world>web:80!"},
 		{name: "outside client of a route", release: db + route, want: "192.0.2.0/24>db:8008"},
 		{name: "unknown scraper", release: scraped, want: "client"},
+		{name: "running Prometheus", release: scraped, now: enforced("prometheus"), want: "prometheus>web:90?"},
+		{name: "enforced unknown scraper", release: scraped, now: enforced("agent"), want: "client"},
+		{name: "Prometheus with fixed targets", release: scraped, want: "client",
+			now: enforced("prometheus", "volumes: [{name: a, configMap: {name: a}}]") + object("v1", "ConfigMap", "a", "data: {a.yml: static_configs}")},
 		{name: "scraper", release: scraped + db, answers: map[string]string{"scraper:shop/db": "all"}, want: "db>web:90"},
 		{name: "ambient mesh", release: mesh + db + web("DB_HOST=db"), want: "web>db:15008 mesh"},
 		{name: "moved port", release: service("db", "ports: [{port: 5432, targetPort: 6432}]"), want: "web>db:6432",

@@ -5,8 +5,6 @@ import (
 	"slices"
 	"strings"
 
-	corev1 "k8s.io/api/core/v1"
-
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/declared"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/resolve"
@@ -20,11 +18,12 @@ import (
 type scrapeConvention struct {
 	enable, port string // annotations
 	setting      string // occurs in the configuration of a scraper that follows them
+	program      string // the name of a scraper whose usual configuration does; may be empty
 }
 
 var scrapeConventions = []scrapeConvention{
-	{"prometheus.io/scrape", "prometheus.io/port", "_annotation_prometheus_io_scrape"},
-	{"io.opentelemetry.discovery.metrics/enabled", "", "receiver_creator"},
+	{"prometheus.io/scrape", "prometheus.io/port", "_annotation_prometheus_io_scrape", "prometheus"},
+	{"io.opentelemetry.discovery.metrics/enabled", "", "receiver_creator", ""},
 }
 
 // scrapes returns the calls that the annotations of a convention request.
@@ -57,25 +56,29 @@ func (c *checker) scrapes(convention scrapeConvention) (out []dependency) {
 
 // scrapers returns the services that may follow scrape annotations. The value is true if the user has said so.
 func (c *checker) scrapers(convention scrapeConvention) map[identity.Service]bool {
-	followsAnnotations := map[declared.Source]bool{}
-	for source, files := range c.after.content.settings {
-		for _, text := range files.Values {
-			if strings.Contains(text, convention.setting) {
-				followsAnnotations[source] = true
+	// The configuration decides. It is rarely among the files, because a scraper has a release of its own.
+	out := map[identity.Service]bool{}
+	configured := map[identity.Service]bool{}
+	for _, pod := range c.after.content.pods {
+		for _, v := range pod.Spec.Volumes {
+			if v.ConfigMap == nil || pod.Spec.HostNetwork {
+				continue
+			}
+			service := kube.Workload(&pod, nil).Service
+			for _, text := range c.after.content.settings[declared.Source{Kind: declared.ConfigMap, Namespace: pod.Namespace, Name: v.ConfigMap.Name}].Values {
+				configured[service] = true
+				if strings.Contains(text, convention.setting) {
+					out[service] = false
+				}
 			}
 		}
 	}
 
-	out := map[identity.Service]bool{}
-	for _, pod := range c.after.content.pods {
-		if !pod.Spec.HostNetwork && slices.ContainsFunc(pod.Spec.Volumes, func(v corev1.Volume) bool {
-			return v.ConfigMap != nil &&
-				followsAnnotations[declared.Source{Kind: declared.ConfigMap, Namespace: pod.Namespace, Name: v.ConfigMap.Name}]
-		}) {
-			out[kube.Workload(&pod, nil).Service] = false
+	for service, list := range c.after.workloads {
+		names := []string{service.Name, list[0].Labels["app.kubernetes.io/name"], list[0].Labels["app"]}
+		if convention.program != "" && slices.Contains(names, convention.program) && !configured[service] && !list[0].HostNetwork {
+			out[service] = false
 		}
-	}
-	for service := range c.after.workloads {
 		if answer := c.answer(proposal.ID("scraper", service, "")); answer != "" {
 			out[service] = answer != "observed"
 		}
@@ -85,7 +88,7 @@ func (c *checker) scrapers(convention scrapeConvention) map[identity.Service]boo
 
 // scraped returns the call of each scraper to a workload.
 func (c *checker) scraped(w *identity.Workload, ports []identity.ContainerPort, scrapers map[identity.Service]bool) (out []dependency) {
-	if len(scrapers) == 0 && len(c.after.set.Selecting(w, policy.Ingress)) > 0 {
+	if len(scrapers) == 0 && c.mayDenyScrape(w) {
 		where := ""
 		if len(ports) == 1 {
 			where = fmt.Sprintf(" on port %d", ports[0].Port)
@@ -103,4 +106,14 @@ func (c *checker) scraped(w *identity.Workload, ports []identity.ContainerPort, 
 		}
 	}
 	return out
+}
+
+// mayDenyScrape reports whether a policy may deny the call of an unknown scraper. The scraper's own policy does not know a
+// new workload.
+func (c *checker) mayDenyScrape(w *identity.Workload) bool {
+	restrictsEgress := func(other *identity.Workload) bool {
+		return other.Service != w.Service && len(c.after.set.Selecting(other, policy.Egress)) > 0
+	}
+	isNew := len(c.before.workloads[w.Service]) == 0
+	return len(c.after.set.Selecting(w, policy.Ingress)) > 0 || (isNew && slices.ContainsFunc(c.after.view.Workloads, restrictsEgress))
 }
