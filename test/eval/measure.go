@@ -243,8 +243,8 @@ func (c *course) restrictLookups() error {
 	for range 2 {
 		_, _ = c.testbed.cli("protect", "-A", "--lookups", "--yes") // it fails while steps remain; the result is counted below
 	}
-	out, err := c.testbed.cli("policy", "get", "-o", "name")
-	c.r.put("services with a list of lookups", "%d", strings.Count(out, "-lookups"))
+	out, err := c.testbed.cli("policy", "get", "-o", "json")
+	c.r.put("services with a list of lookups", "%d", strings.Count(out, " lookups:"))
 	return err
 }
 

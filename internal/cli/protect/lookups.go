@@ -19,7 +19,7 @@ func (r *run) planLookups(ctx context.Context, now *rollout.Facts) (plan rollout
 		return plan, "", nil // an older daemon, or a role without access to it, must not fail the other steps
 	}
 	if err == nil {
-		plan, err = r.PlanLookups(now, seen)
+		plan, err = r.PlanLookups(ctx, now, seen)
 	}
 	if !asked {
 		questions := plan.Questions

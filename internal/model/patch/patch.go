@@ -142,6 +142,7 @@ func (b *Builder) options() (o permit.Options, err error) {
 		return b.inFolder(o)
 	}
 
+	o.Live = true
 	store := state.SourceAPI
 	if r.Kubernetes {
 		store = state.SourceKubernetes

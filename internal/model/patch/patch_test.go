@@ -130,17 +130,17 @@ func TestIntents(t *testing.T) {
 	closedWeb := native("p", web+", policyTypes: [Egress]")
 
 	for _, c := range []struct{ name, policies, intent, want, wantText string }{
-		{"an own policy", portable("p", db), allow, "web-to-db; p" + opens, ""},
-		{"the same call twice", portable("p", db), allow + "," + allow, "web-to-db; p" + opens, "ingress:\n  - {" + fromWeb + ", ports: [{protocol: TCP, port: 5432}]}\n"},
-		{"a policy for every pod", portable("p", "podSelector: {}"), allow, "web-to-db; db-from-web" + opens, "isolate: false\n  " + db},
-		{"a shared policy", portable("p", "podSelector: {matchLabels: {tier: back}}"), allow, "web-to-db; db-from-web" + opens, ""},
+		{"an own policy", portable("p", db), allow, "web-allowed; p" + opens, ""},
+		{"the same call twice", portable("p", db), allow + "," + allow, "web-allowed; p" + opens, "ingress:\n  - {" + fromWeb + ", ports: [{protocol: TCP, port: 5432}]}\n"},
+		{"a policy for every pod", portable("p", "podSelector: {}"), allow, "web-allowed; db-allowed" + opens, "isolate: false\n  " + db},
+		{"a shared policy", portable("p", "podSelector: {matchLabels: {tier: back}}"), allow, "web-allowed; db-allowed" + opens, ""},
 		{"a label that others may get", portable("p", "podSelector: {matchLabels: {tier: front}}"), "allow shop/db shop/web 80",
-			"db-to-web; web-from-db; shop/web +TCP/80 shop/db", ""},
-		{"a shadow", native("p", db+", mode: shadow"), allow, "web-to-db; db-from-web", ""},
-		{"an expired rule", native("p", db+", ingress: [{"+fromWeb+", "+sql+", expires: 2024-01-01}]"), allow, "web-to-db; p" + opens, ""},
+			"db-allowed; web-allowed; shop/web +TCP/80 shop/db", ""},
+		{"a shadow", native("p", db+", mode: shadow"), allow, "web-allowed; db-allowed", ""},
+		{"an expired rule", native("p", db+", ingress: [{"+fromWeb+", "+sql+", expires: 2024-01-01}]"), allow, "web-allowed; p" + opens, ""},
 		{"a job without labels", portable("p", db), "allow shop/backup shop/db 5432",
-			"backup-to-db; db-from-backup; shop/db +TCP/5432 shop/backup", "from: [{podSelector: {matchLabels: {bulkhead.dev/service: backup}}}]"},
-		{"the port of a Service", portable("p", db), "allow shop/web shop/db 80", "web-to-db; p" + opens, ""},
+			"backup-allowed; db-allowed; shop/db +TCP/5432 shop/backup", "from: [{podSelector: {matchLabels: {bulkhead.dev/service: backup}}}]"},
+		{"the port of a Service", portable("p", db), "allow shop/web shop/db 80", "web-allowed; p" + opens, ""},
 		{"the API server", closedWeb, "allow shop/web 10.96.0.1 443", "p; shop/web +TCP/6443 kube-apiserver", "apiServer: true"},
 		{"an outside endpoint", closedWeb, "allow shop/web shop/legacy 80", "p; shop/web +TCP/1521 198.51.100.7", "name: legacy"},
 		{"the node", closedWeb, "allow shop/web 192.0.2.1 22", "p; shop/web +TCP/22 node", "network: node"},
@@ -159,12 +159,28 @@ func TestIntents(t *testing.T) {
 			"deny-db-from-10-0-0-0-24; 10.0.0.0/24 → shop/db TCP/5432: a CIDR stands only for outside addresses, so the call stays allowed for shop/web; " +
 				"deny each service by name", ""},
 		{"a block with denied pods", portable("p", db), "deny 10.0.0.0/24 shop/db 5432", "deny-db-from-10-0-0-0-24", ""},
-		{"a block of one pod", portable("p", db), "allow 10.0.0.2/32 shop/db 5432", "web-to-db; p" + opens, fromWeb},
+		{"a block of one pod", portable("p", db), "allow 10.0.0.2/32 shop/db 5432", "web-allowed; p" + opens, fromWeb},
 		{"no isolation", "", deny, "deny-web-to-db; shop/web -TCP/5432 shop/db", ""},
 	} {
 		got, texts := summary(sourceOf(t, cluster(), c.policies), request(t, c.intent))
 		if got != c.want || !strings.Contains(texts, c.wantText) {
 			t.Errorf("%s:\ngot  %s\n%s\nwant %s\n%s", c.name, got, texts, c.want, c.wantText)
+		}
+	}
+}
+
+func TestLastingAllowsShareAPolicy(t *testing.T) {
+	source := sourceOf(t, cluster(), native("closed", "podSelector: {}, policyTypes: [Ingress, Egress]"))
+	const byPeer = "web-to-db; db-from-web; web-to-192-0-2-9"
+	for _, c := range []struct {
+		until  time.Time
+		folder *api.Folder
+		want   string
+	}{{want: "web-allowed; db-allowed"}, {until: time.Now().Add(time.Hour), want: byPeer}, {folder: &api.Folder{}, want: byPeer}} {
+		r := request(t, "allow shop/web shop/db 5432,allow shop/web 192.0.2.9 443")
+		r.Until, r.Folder = c.until, c.folder
+		if got, _ := summary(source, r); !strings.HasPrefix(got, c.want+"; shop/") {
+			t.Errorf("got %s, want the policies %s", got, c.want)
 		}
 	}
 }
@@ -178,7 +194,7 @@ func TestAllowCronJobBeforeItsFirstRun(t *testing.T) {
 	source.Services = directory.Of(directory.Snapshot{View: source.State.View, CronJobs: cronJobs})
 
 	got, texts := summary(source, request(t, "allow shop/report shop/db 5432"))
-	if !strings.HasPrefix(got, "report-to-db; p; shop/db +TCP/5432 ") || !strings.Contains(texts, "from: [{podSelector: {matchLabels: {app: report}}}]") {
+	if !strings.HasPrefix(got, "report-allowed; p; shop/db +TCP/5432 ") || !strings.Contains(texts, "from: [{podSelector: {matchLabels: {app: report}}}]") {
 		t.Errorf("got %s\n%s\nwant a rule for the job in p", got, texts)
 	}
 }
@@ -186,7 +202,7 @@ func TestAllowCronJobBeforeItsFirstRun(t *testing.T) {
 func TestAllowLiftsDeny(t *testing.T) {
 	_, blocking := summary(sourceOf(t, cluster()), request(t, "deny shop/web shop/db 5432"))
 	got, texts := summary(sourceOf(t, cluster(), blocking), request(t, "allow shop/web shop/db 5432"))
-	if want := "deny-web-to-db; web-to-db; db-from-web; shop/web +TCP/5432 shop/db"; got != want || strings.Contains(texts, "deny-web-to-db") {
+	if want := "deny-web-to-db; web-allowed; db-allowed; shop/web +TCP/5432 shop/db"; got != want || strings.Contains(texts, "deny-web-to-db") {
 		t.Errorf("got %s\n%s\nwant %s, and the policy deleted", got, texts, want)
 	}
 }
@@ -343,8 +359,8 @@ func TestNarrowingOpensOnlyWhatItStates(t *testing.T) {
 
 func TestOpenEndGetsItsRule(t *testing.T) {
 	for intent, want := range map[string]string{
-		"allow shop/web shop/db 5432":       "web-to-db; db-from-web",
-		"allow shop/web shop/db 8000..8100": "web-to-db; db-from-web",
+		"allow shop/web shop/db 5432":       "web-allowed; db-allowed",
+		"allow shop/web shop/db 8000..8100": "web-allowed; db-allowed",
 		"allow shop/web a.example 443":      "web-to-a-example",
 		"allow world shop/web 80":           "web-from-world",
 	} {

@@ -81,11 +81,12 @@ func isExpired(r policy.Rule, now time.Time) bool {
 	return !r.Expires.IsZero() && !r.Expires.After(now)
 }
 
-// parts are some of the rules of a policy, its mode, and allowNode: false.
+// parts are some of the rules of a policy, its mode, allowNode: false, and its list of lookups.
 type parts struct {
-	rules  map[policy.Direction][]policy.Rule
-	mode   bool
-	noNode bool
+	rules   map[policy.Direction][]policy.Rule
+	mode    bool
+	noNode  bool
+	lookups bool
 }
 
 func (p parts) size() (n int) {
@@ -96,6 +97,9 @@ func (p parts) size() (n int) {
 		n++
 	}
 	if p.noNode {
+		n++
+	}
+	if p.lookups {
 		n++
 	}
 	return n
@@ -116,6 +120,7 @@ func lacking(p *policy.Policy, now time.Time, versions ...*policy.Policy) parts 
 	}
 	out.mode = !slices.ContainsFunc(versions, func(v *policy.Policy) bool { return v.WorkloadMode() >= p.WorkloadMode() })
 	out.noNode = p.Spec.NoNode && !slices.ContainsFunc(versions, func(v *policy.Policy) bool { return v.Spec.NoNode })
+	out.lookups = p.Spec.Lookups != nil && !slices.ContainsFunc(versions, func(v *policy.Policy) bool { return v.Spec.Lookups != nil })
 	return out
 }
 
@@ -129,6 +134,9 @@ func takeOver(text string, live *policy.Policy, missing parts) (string, error) {
 		policytext.AnnotateMode(p, live.WorkloadMode())
 	}
 	p.Spec.NoNode = p.Spec.NoNode || missing.noNode
+	if missing.lookups {
+		p.Spec.Lookups = live.Spec.Lookups
+	}
 	for d, rules := range missing.rules {
 		policytext.SetRules(p, d, slices.Concat(p.Rules(d), rules))
 	}

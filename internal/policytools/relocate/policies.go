@@ -198,7 +198,7 @@ func (x *policyMapper) renamed(name string) string {
 func (x *policyMapper) supplement(p policy.Policy) (policy.Policy, bool) {
 	out := p
 	out.Name += x.suffix
-	out.Spec.PolicyTypes = nil
+	out.Spec.PolicyTypes, out.Spec.Lookups = nil, nil
 	for _, d := range directions {
 		var rules []policy.Rule
 		rulesApply := p.Isolates(d) || p.Kind != policy.KindNetworkPolicy

@@ -196,7 +196,17 @@ func (w *Writer) addAllow(s *side, denying []ruling) error {
 			}
 		}
 	}
-	return w.adopt(s, w.withRule(w.separate(s, s.name(), 0), s, policy.ActionAllow), s.allowed)
+
+	name := s.name()
+	if w.Live && s.rule.Expires.IsZero() && !w.hasOwnPolicy(s) {
+		name = s.subject.Service.Name + " allowed"
+	}
+	return w.adopt(s, w.withRule(w.separate(s, name, 0), s, policy.ActionAllow), s.allowed)
+}
+
+// hasOwnPolicy reports whether a policy for only its service isolates a side.
+func (w *Writer) hasOwnPolicy(s *side) bool {
+	return slices.ContainsFunc(w.about(s), func(p *policy.Policy) bool { return p.Isolates(s.direction) && w.selectsOnly(p, s.subject) })
 }
 
 // allowed returns an error unless the rulings allow a side. A Deny rule may keep a part of a range closed, as a blocklist

@@ -21,8 +21,8 @@ import (
 )
 
 // LookupPolicy returns the policy that restricts the lookups of one service. It is separate from the service's other
-// rules, because a daemon that does not know spec.lookups ignores the permissions of a policy that has it. Without a
-// selector, it selects the service by its name.
+// rules, because a daemon of v0.5.0 ignores the permissions of a policy that has spec.lookups. Without a selector, it
+// selects the service by its name.
 func LookupPolicy(s identity.Service, selector *metav1.LabelSelector, names []string) policy.Policy {
 	const maxLength = 200
 	name := strings.Trim(notInLookupPolicyName.ReplaceAllString(strings.ToLower(s.Name), "-"), "-")
@@ -102,7 +102,11 @@ func (w *Writer) newList(client *identity.Workload, all []policy.LookupRules) *p
 func (w *Writer) addToList(client *identity.Workload, pattern string) error {
 	before := w.lookupsOf(client)
 	var p *policy.Policy
-	if own := w.ownLists(client, before, IsLookupPolicy); len(own) > 0 {
+	own := w.ownLists(client, before, IsLookupPolicy)
+	if len(own) == 0 && w.Live {
+		own = w.ownLists(client, before, anyPolicy)
+	}
+	if len(own) > 0 {
 		p = own[0]
 	} else if p = w.newList(client, before); p == nil {
 		return fmt.Errorf("only some workloads of %s are restricted; add the name to spec.lookups.names of their policy", w.nameOf(client))
@@ -174,7 +178,7 @@ func (w *Writer) DenyLookup(client *identity.Workload, pattern string) error {
 // listsForRefusal returns the lists that record a denial. A service that only shares its lists gets one of its own.
 func (w *Writer) listsForRefusal(client *identity.Workload, pattern string) []*policy.Policy {
 	all := w.lookupsOf(client)
-	own := w.ownLists(client, all, func(*policy.Policy) bool { return true })
+	own := w.ownLists(client, all, anyPolicy)
 	if len(own) == 0 && pattern != policy.EveryName && !RefusesLookup(all[0], pattern) {
 		if p := w.newList(client, all); p != nil {
 			own = append(own, p)
@@ -218,6 +222,8 @@ func withRefusals(p policy.Policy, edit func([]string) []string) policy.Policy {
 	p.Annotations = annotations
 	return p
 }
+
+func anyPolicy(*policy.Policy) bool { return true }
 
 // ownLists returns the restricting policies of some kind that the Writer may edit for the service of a workload.
 func (w *Writer) ownLists(client *identity.Workload, all []policy.LookupRules, kind func(*policy.Policy) bool) (out []*policy.Policy) {

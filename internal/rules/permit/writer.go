@@ -29,6 +29,9 @@ type Options struct {
 	Enforces func(*identity.Workload) bool // nil means that all workloads do
 	IsGone   func(identity.Service) bool   // nil means that no service is
 
+	// Live means that the edits go to the active policies. No files can collide there, so a service gets few policies.
+	Live bool
+
 	// ForFolder means that the edits go to files. A rework then fails if it takes rules from a policy that is not
 	// editable. Otherwise it edits that policy, and the caller prints the patch for its owner.
 	ForFolder bool

@@ -19,7 +19,7 @@ import (
 // ErrConflict reports that two changes of a policy cannot be combined.
 var ErrConflict = errors.New("the changes conflict")
 
-// SeparateAnnotation marks a policy that Bulkhead added for the rules between one service and one peer.
+// SeparateAnnotation marks a policy that Bulkhead added for rules that no policy of their service could take.
 const SeparateAnnotation = "bulkhead.dev/separate"
 
 // RefusedLookupsAnnotation lists the patterns whose lookup a user has denied, so that they await no further decision.

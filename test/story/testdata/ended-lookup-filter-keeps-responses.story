@@ -5,12 +5,11 @@ deploy shop/web tier=front
 calls shop/web api.pay.example 443
 traffic
 finish shop keep
-bulkhead protect --accept traffic,start,job --lookups -n shop
-bulkhead protect --accept traffic,start,job --lookups -n shop
+policy shared-lookups shop 1
 keep-calling
 audit
-bulkhead policy delete shop-web-lookups
+bulkhead policy delete shop-shared-lookups
 bulkhead undo
-bulkhead policy delete shop-web-lookups
+bulkhead policy delete shop-shared-lookups
 audit
 restart-daemon stop
