@@ -59,6 +59,9 @@ func (o Options) Install(ctx context.Context) error {
 	if err == nil && changed == 0 && !o.DryRun {
 		fmt.Fprintln(o.Out, "bulkhead-cni is installed already; nothing was changed")
 	}
+	if err == nil && changed > 0 && o.thisHost() && !o.DryRun && !o.upgrade {
+		o.printNextSteps(ctx)
+	}
 	return err
 }
 

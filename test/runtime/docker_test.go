@@ -106,7 +106,7 @@ func TestDockerWrapper(t *testing.T) {
 	d.useDefaultPaths()
 	const original = "{ \"max-concurrent-downloads\":   2 }\n"
 	d.run("sh", "-c", `printf %s "$0" >/etc/docker/daemon.json`, original)
-	d.start("older", "bb:1", "/bin/sleep", "1000")
+	d.olderThanTheDaemon(t)
 
 	d.plugin("install", "--upgrade")
 	if out, err := d.try(d.pluginArgs("status")...); err == nil || !strings.Contains(out, "does not wait for rules") {
@@ -231,6 +231,26 @@ func (d *docker) adopted(t *testing.T) {
 	if err != nil || !strings.Contains(strings.Join(s.Warnings, "\n"), lateDocker) {
 		t.Errorf("status does not say that first packets are not judged: %q, %v", s.Warnings, err)
 	}
+}
+
+// olderThanTheDaemon: a container that ran before the first daemon is no reason for a warning, but a later one is.
+func (d *docker) olderThanTheDaemon(t *testing.T) {
+	d.stopDaemon()
+	d.run("rm", "-f", d.path("state/docker-since"))
+	d.docker("run", "-d", "--name", "older", "bb:1", "/bin/sleep", "1000")
+	d.startDaemon()
+	d.wantRules("older")
+
+	d.start("newer", "bb:1", "/bin/sleep", "1000")
+	d.eventually("a warning about the newer container alone", func() error {
+		s, err := d.api.Status(t.Context())
+		if err == nil && !strings.Contains(strings.Join(s.Warnings, "\n"), "packets of default/newer were") {
+			err = fmt.Errorf("got %q", s.Warnings)
+		}
+		return err
+	})
+	d.docker("rm", "-f", "newer")
+	d.wantGone("default/newer")
 }
 
 const lateDocker = "Docker started containers without waiting for their rules"

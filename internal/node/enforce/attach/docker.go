@@ -240,8 +240,13 @@ func (h *Handler) refresh(c runtimes.Container) {
 	})
 }
 
+// warnLateDocker names the containers that started without rules. That is expected of those that preceded the installation.
 func (h *Handler) warnLateDocker() {
-	late := h.nameWorkloads(func(r store.Workload) bool { return r.Engine == fromDocker && !r.StartSeen })
+	installed := h.dockerSince()
+	late := h.nameWorkloads(func(r store.Workload) bool {
+		isOlder := !r.JustStarted && !r.Started.IsZero() && r.Started.Before(installed)
+		return r.Engine == fromDocker && !r.StartSeen && !isOlder
+	})
 	h.health.WarnIf("docker start", late != "", lateDocker, late)
 }
 
