@@ -75,8 +75,8 @@ func TestPreviewsNameRuleForRefusedCall(t *testing.T) {
 	s.writeByHand(dir, "all", defaultDeny)
 	s.previewsOf(dir, "bulkhead "+remedy)
 
-	s.inFolder(dir, remedy, "bulkhead policy delete", "db-from-api", finished)
-	s.check(s.client.DeletePolicy(t.Context(), "Policy", "shop", "db-from-api"))
+	s.inFolder(dir, remedy, "bulkhead policy delete", "db-allowed", finished)
+	s.check(s.client.DeletePolicy(t.Context(), "Policy", "shop", "db-allowed"))
 	s.sync(dir)
 	s.expect(false, plannedCall)
 }

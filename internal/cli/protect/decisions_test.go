@@ -41,7 +41,7 @@ func TestFirstPolicyReplacesSeparateOnes(t *testing.T) {
 	}{
 		"in mode alert":     {"learn", "7000", []string{"api", "db"}},
 		"after a shadow":    {"enforce", "7000", []string{"api", "db"}},
-		"unless it differs": {"learn", "7000-7010", []string{"api", "api-to-db", "db", "db-from-api"}},
+		"unless it differs": {"learn", "7000-7010", []string{"api", "api-allowed", "db", "db-allowed"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := newShop(t)
@@ -64,7 +64,7 @@ func TestUndoFollowsRulesIntoFirstPolicies(t *testing.T) {
 	s := newShop(t)
 	s.command("allow shop/api shop/db 7000")
 	s.command("allow shop/api shop/db 7001")
-	s.protect("", "--yes", "replaces: Policy shop/api-to-db, Policy shop/db-from-api")
+	s.protect("", "--yes", "replaces: Policy shop/api-allowed, Policy shop/db-allowed")
 	s.command("undo 1")
 	s.protect("", "--yes", finished)
 	s.expect(true, apiCall, call{"shop/api", "shop/db", 7001})

@@ -139,7 +139,7 @@ func TestIntents(t *testing.T) {
 		{"a shadow", native("p", db+", mode: shadow"), allow, "web-allowed; db-allowed", ""},
 		{"an expired rule", native("p", db+", ingress: [{"+fromWeb+", "+sql+", expires: 2024-01-01}]"), allow, "web-allowed; p" + opens, ""},
 		{"a job without labels", portable("p", db), "allow shop/backup shop/db 5432",
-			"backup-allowed; db-allowed; shop/db +TCP/5432 shop/backup", "from: [{podSelector: {matchLabels: {bulkhead.dev/service: backup}}}]"},
+			"backup-allowed; db-from-backup; shop/db +TCP/5432 shop/backup", "from: [{podSelector: {matchLabels: {bulkhead.dev/service: backup}}}]"},
 		{"the port of a Service", portable("p", db), "allow shop/web shop/db 80", "web-allowed; p" + opens, ""},
 		{"the API server", closedWeb, "allow shop/web 10.96.0.1 443", "p; shop/web +TCP/6443 kube-apiserver", "apiServer: true"},
 		{"an outside endpoint", closedWeb, "allow shop/web shop/legacy 80", "p; shop/web +TCP/1521 198.51.100.7", "name: legacy"},
@@ -361,8 +361,8 @@ func TestOpenEndGetsItsRule(t *testing.T) {
 	for intent, want := range map[string]string{
 		"allow shop/web shop/db 5432":       "web-allowed; db-allowed",
 		"allow shop/web shop/db 8000..8100": "web-allowed; db-allowed",
-		"allow shop/web a.example 443":      "web-to-a-example",
-		"allow world shop/web 80":           "web-from-world",
+		"allow shop/web a.example 443":      "web-allowed",
+		"allow world shop/web 80":           "web-allowed",
 	} {
 		got, texts := summary(sourceOf(t, cluster()), request(t, intent))
 		if got != want {

@@ -125,7 +125,7 @@ func (h *hosts) expect(commands []string, advice ...string) {
 		for _, command := range commands {
 			edits := h.patch(i, command)
 			if command == "allow 81" { // no command has written its rule, so the open egress of web never had one
-				edits = slices.DeleteFunc(edits, func(e api.PolicyText) bool { return e.Name == "web-to-cart" })
+				edits = slices.DeleteFunc(edits, func(e api.PolicyText) bool { return e.Name == "web-allowed" })
 			}
 			if len(edits) > 0 {
 				h.t.Errorf("%s: got the policy\n%s\nwant the effect of %q", n.name, edits[0].Before, command)
