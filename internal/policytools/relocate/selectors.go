@@ -9,6 +9,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/directory"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -97,7 +98,9 @@ func (m *mapper) withoutSource(p policy.Peer) policy.Peer {
 	if p.NamespaceSelector != nil && len(m.namespaces) > 0 && !limits(p.NamespaceSelector, isName) {
 		p.NamespaceSelector = excluding(p.NamespaceSelector, corev1.LabelMetadataName, m.namespaces)
 	}
-	namesProject := func(key string) bool { return isProjectLabel(key) || key == identity.ServiceLabel }
+	namesProject := func(key string) bool { // only a container outside all projects has the last label
+		return isProjectLabel(key) || key == identity.ServiceLabel || key == directory.ContainerLabel
+	}
 	if p.Kind() == policy.PeerPods && len(m.projects) > 0 && !limits(p.PodSelector, namesProject) {
 		p.PodSelector = excluding(p.PodSelector, m.projectLabel, m.projects)
 	}
