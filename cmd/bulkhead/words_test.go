@@ -247,6 +247,6 @@ func TestUndoWritesFilesWithTextOutput(t *testing.T) {
 	}
 	h.write("files/db.yaml", h.must("policy get shop/db"))
 
-	h.expect("undo --out DIR/files", 0, "policy delete .*shop-web-to-shop-db")
+	h.expect("undo --out DIR/files", 0, "policy delete .*shop-web-allowed")
 	h.expect("policy apply -f DIR/files --dry-run", 0, "^loses .*shop/db: TCP/80 from shop/web")
 }

@@ -15,7 +15,6 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/permit"
-	"github.com/bulkhead-firewall/bulkhead/internal/rules/policytext"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/terminal"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -194,9 +193,7 @@ func (r *Run) addLookups(step *Step, service string, p policy.Policy, shadow, ow
 		d.Edit = &edit
 	}
 	if own != nil {
-		next := *own.parsed
-		next.Spec.Lookups = p.Spec.Lookups
-		text, err := policytext.Rewrite(own.YAML, next)
+		text, err := permit.WithLookups(*own.parsed, own.YAML, p.Spec.Lookups)
 		if err != nil {
 			return err
 		}
