@@ -82,6 +82,8 @@ type Question struct {
 	Direction string       `json:"direction,omitempty"` // of the rules that the answer decides
 	Text      string       `json:"text"`
 	Evidence  []Connection `json:"evidence,omitempty"`
+	Ports     string       `json:"ports,omitempty"`   // of a question about published ports, such as "TCP/80" or "UDP/10000-20000"
+	Clients   []string     `json:"clients,omitempty"` // that have called those ports from outside
 	Choices   []Choice     `json:"choices"`
 	Networks  bool         `json:"networks,omitempty"` // CIDRs that are joined by "+" are an answer too
 	Required  bool         `json:"required,omitempty"` // no choice is a safe default

@@ -13,7 +13,8 @@ const (
 	// minPoolPorts is the minimum number of briefly used ports that form a pool.
 	minPoolPorts = 6
 	// poolGap is the largest distance between neighboring ports of one pool. It applies only below the ephemeral range,
-	// where it keeps unrelated well-known ports from forming a pool.
+	// where it keeps unrelated well-known ports from forming a pool. It also splits a pool of which few ports were seen,
+	// so the generator asks for the range whenever one pool does not cover all ports.
 	poolGap = 500
 	// poolMargin extends a pool at each end by this many times the average distance between its
 	// observed ports. If the ports are uniformly distributed, the real pool is larger with a

@@ -138,6 +138,7 @@ type suggester struct {
 	questions  map[identity.Service][]question
 	declared   map[identity.Service]map[ports]bool
 	dynamic    map[*Edge]dynamicPort
+	ranges     map[identity.Service][]question         // see findRanges
 	ofAgents   map[*Edge]bool                          // see addAgents
 	standbyOf  map[identity.Service][]identity.Service // for each idle release track, the active tracks that it may replace
 
@@ -165,6 +166,7 @@ func newSuggester(v *identity.View, o Options) *suggester {
 		standbyOf: map[identity.Service][]identity.Service{},
 		resolvers: sharedResolvers(v),
 		questions: map[identity.Service][]question{},
+		ranges:    map[identity.Service][]question{},
 		denied:    map[identity.Service]bool{},
 		selectors: selectors{
 			namespaces: map[string]*identity.Selectors{},

@@ -3,21 +3,35 @@ package flow
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"net/netip"
 	"slices"
+	"strings"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/proposal"
-	"github.com/bulkhead-firewall/bulkhead/internal/text/count"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
 // askPublished asks who may call each port that has clients outside the cluster. A few clients may be the only
 // intended ones, the first visitors of a public site, or scanners, and nothing in the traffic distinguishes these.
 func (s *suggester) askPublished(svc identity.Service) (out []question) {
-	for _, edges := range byPort(s.in[svc], s.isPublished) {
-		out = append(out, s.publishedPort(svc, edges))
+	awaiting := s.awaitingRange(svc)
+	answered := s.answeredPorts(proposal.Published, svc)
+	edgesOn, spans := map[ports][]*Edge{}, map[ports]portRange{}
+	for _, e := range filter(s.in[svc], func(e *Edge) bool { return s.isPublished(e) && !awaiting[e] }) {
+		// A range is one question under its first port, unless there are answers about its other ports.
+		p, d := portOf(e), s.dynamic[e]
+		isRange := d.reason == portPerTransfer || d.reason == publishedRange || d.reason == answeredRange
+		if isRange && !slices.ContainsFunc(answered, func(a ports) bool { return d.contains(a) && a.port != d.first }) {
+			p.port = d.first
+			spans[p] = d.portRange
+		}
+		edgesOn[p] = append(edgesOn[p], e)
+	}
+	for _, p := range slices.SortedFunc(maps.Keys(edgesOn), ports.compare) {
+		out = append(out, s.publishedPort(svc, p, spans[p], edgesOn[p]))
 	}
 	return append(out, s.askUnvisited(svc, out)...)
 }
@@ -52,12 +66,13 @@ func (s *suggester) isFromOutside(e *Edge) bool {
 	return e.Client.Kind == identity.World && !s.mayBeWorkload(e, policy.Ingress)
 }
 
-func (s *suggester) publishedPort(svc identity.Service, edges []*Edge) question {
-	p := portOf(edges[0])
+// publishedPort returns the question about a port or, if span is set, about the range that begins with it.
+func (s *suggester) publishedPort(svc identity.Service, p ports, span portRange, edges []*Edge) question {
 	clients := s.outsideClientsOf(edges)
+	name := cmp.Or(span, spanOf([]ports{p})).String()
 	q := question{
-		kind: proposal.Published, port: p, dir: policy.Ingress, required: true,
-		text: fmt.Sprintf("Who may call %s of %s from outside? It was called by %s.", p, s.display(svc), clients),
+		kind: proposal.Published, port: p, span: span, dir: policy.Ingress, required: true, published: name, clients: clients.names(),
+		text: fmt.Sprintf("Who may call %s of %s from outside? It was called by %s.", name, s.display(svc), strings.Join(clients.names(), ", ")),
 		// A pod that calls a node port is evidence for the question, but keeps its own rule.
 		edges: slices.DeleteFunc(slices.Clone(edges), func(e *Edge) bool { return e.Client.Kind == identity.Pod }),
 	}
@@ -149,16 +164,16 @@ func (c outsideClients) arePublic() bool {
 	return c.more && allPublic
 }
 
-func (c outsideClients) String() string {
+func (c outsideClients) names() []string {
 	names := ordered.Union(c.others)
 	for _, a := range c.addrs {
 		names = append(names, a.String())
 	}
 	if c.more {
-		return fmt.Sprintf("more than %d addresses", len(c.addrs))
+		return []string{fmt.Sprintf("more than %d addresses", len(c.addrs))}
 	}
 	if len(names) == 0 {
-		return "clients whose addresses were not recorded"
+		return []string{"clients whose addresses were not recorded"}
 	}
-	return count.List(names, len(names))
+	return names
 }

@@ -14,6 +14,7 @@ import (
 // questionKinds has a function for each kind of question, which returns the questions about one service. To add a kind,
 // add its function here: the commands, the summary and the recording of answers work for all of them.
 var questionKinds = []func(*suggester, identity.Service) []question{
+	(*suggester).askRanges,
 	(*suggester).askPublished,
 	(*suggester).askShared,
 	(*suggester).askRuns,
@@ -25,7 +26,8 @@ var questionKinds = []func(*suggester, identity.Service) []question{
 // question is a decision about some edges of one service. Until it is answered, they get their usual rules.
 type question struct {
 	kind     string
-	port     ports // zero if it is about the whole service
+	port     ports     // zero if it is about the whole service; without a number if it is about a protocol
+	span     portRange // if set, the rules of its choices have this range, which begins with port
 	text     string
 	dir      policy.Direction
 	edges    []*Edge
@@ -33,6 +35,9 @@ type question struct {
 	networks bool   // see api.Question
 	required bool   // see api.Question
 	assumed  string // see api.Question
+
+	published string   // see api.Question.Ports
+	clients   []string // see api.Question
 
 	meanwhile []need // further rules while it is unanswered
 
@@ -84,6 +89,9 @@ func (q *question) portID() string {
 	if q.port == (ports{}) {
 		return ""
 	}
+	if proposal.IsAboutRange(q.kind) {
+		return q.port.protocol.String()
+	}
 	return fmt.Sprintf("%s/%d", q.port.protocol, q.port.port)
 }
 
@@ -111,6 +119,9 @@ func (s *suggester) addAnswers(set needSet, svc identity.Service, dir policy.Dir
 		for _, n := range c.needs {
 			n.edges = q.edges
 			n.question = q.id
+			if q.span != (portRange{}) {
+				n.ports, n.span = nil, q.span
+			}
 			set.addNeed(n)
 		}
 	}
@@ -161,6 +172,8 @@ func (q *question) row(svc identity.Service) api.Question {
 		Direction: q.dir.String(),
 		Text:      q.text,
 		Evidence:  connections(q.edges),
+		Ports:     q.published,
+		Clients:   q.clients,
 		Networks:  q.networks,
 		Required:  q.required,
 		Answer:    q.answer,

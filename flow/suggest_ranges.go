@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
 const (
@@ -43,6 +44,13 @@ func (s *suggester) findDynamicPorts(edges []*Edge) {
 	}
 	if s.ObservedOnly {
 		clear(s.dynamic)
+	} else {
+		for svc := range s.in {
+			s.findRanges(svc, policy.Ingress)
+		}
+		for svc := range s.out {
+			s.findRanges(svc, policy.Egress)
+		}
 	}
 	for _, e := range unsettled {
 		if s.isSelected(e.Client) || s.isSelected(e.Server) {

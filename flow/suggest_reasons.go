@@ -2,7 +2,6 @@ package flow
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 	"strings"
 
@@ -250,7 +249,7 @@ func (n *need) displayPeer(words directory.Words) string {
 
 func (n *need) portNames() (out []string) {
 	if n.span != (portRange{}) {
-		return []string{fmt.Sprintf("%s-%d", PortName(n.span.protocol, n.span.first), n.span.last)}
+		return []string{n.span.String()}
 	}
 	for _, p := range n.ports {
 		out = append(out, p.String())

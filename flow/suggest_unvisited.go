@@ -15,23 +15,13 @@ import (
 func (s *suggester) askUnvisited(svc identity.Service, visited []question) (out []question) {
 	declared := s.publishedPorts(svc)
 	all := slices.Concat(declared, s.answeredPorts(proposal.Published, svc))
-	slices.SortFunc(all, ports.compare)
-	all = slices.DeleteFunc(slices.Compact(all), func(p ports) bool { return isAsked(visited, p) })
+	all = slices.DeleteFunc(all, func(p ports) bool {
+		return slices.ContainsFunc(visited, func(q question) bool { return q.port == p || q.span.contains(p) })
+	})
 
-	for len(all) > 0 {
-		// A range, such as that of a media server, is one question under its first port.
-		first := all[0]
-		n := 1
-		for n < len(all) && all[n] == (ports{first.protocol, first.port + uint16(n)}) {
-			n++
-		}
-		name := fmt.Sprintf("%s-%d", first, all[n-1].port)
-		if n < minRangePorts {
-			n = 1
-			name = first.String()
-		}
-
-		q := question{kind: proposal.Published, port: first, dir: policy.Ingress}
+	for _, run := range portRuns(all) { // a range, such as that of a media server, is one question under its first port
+		first, name := run[0], spanOf(run).String()
+		q := question{kind: proposal.Published, port: first, dir: policy.Ingress, published: name}
 		q.text = fmt.Sprintf("Who may call %s of %s from outside? No outside client was seen.", name, s.display(svc))
 		if slices.Contains(declared, first) {
 			q.text += " The port is published, and closes unless you answer outside."
@@ -39,18 +29,17 @@ func (s *suggester) askUnvisited(svc identity.Service, visited []question) (out 
 			q.required = !slices.ContainsFunc(s.in[svc], func(e *Edge) bool { return portOf(e) == first })
 		}
 		public := wider("declared", "The port is open to the outside.")
-		needs := []need{{ports: all[:n], reason: public}}
+		needs := []need{{ports: run, reason: public}}
 		if s.forwarded[servicePort{svc, first}] {
-			needs = append(needs, need{peer: anyNode, ports: all[:n], reason: public})
+			needs = append(needs, need{peer: anyNode, ports: run, reason: public})
 		}
 		q.choices = []choice{
 			{name: "outside", effect: onlyOutside(s.words()), needs: needs},
 			{name: "addresses", effect: "only the addresses that are seen; so far none"},
 			{name: "nobody", effect: "no outside client", replaces: true},
 		}
-		s.offerNetworks(svc, &q, all[:n])
+		s.offerNetworks(svc, &q, run)
 		out = append(out, q)
-		all = all[n:]
 	}
 	return out
 }

@@ -30,6 +30,12 @@ const (
 	Hosts     = "hosts"     // whom it may call
 )
 
+// The kinds of question about a range of ports. Their IDs end with a protocol.
+const (
+	Ports       = "ports"        // on which a service is called
+	RemotePorts = "remote-ports" // on which it calls outside hosts
+)
+
 // Answers has the name of a choice for each question ID.
 type Answers map[string]string
 
@@ -132,6 +138,9 @@ func (a Answers) Check(questions []api.Question, show func(string) string) (unas
 		if names := ChoiceNames(questions[i]); !slices.Contains(names, a[id]) {
 			if questions[i].Networks {
 				names = append(names, "or CIDRs without host bits, as in "+NetworksExample)
+			}
+			if IsAboutRange(id) {
+				names = append(names, "or another range")
 			}
 			return nil, fmt.Errorf("answer %s=%s: want one of %s", ShownID(id, show), a[id], strings.Join(names, ", "))
 		}
