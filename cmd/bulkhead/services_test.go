@@ -385,7 +385,7 @@ func TestGoneServices(t *testing.T) {
 	h.expect("mode", 0, "^shop/gone ", "!once")
 	h.expect("mode shop/once -o json", 0, `"life": "gone"`)
 	h.expect("graph", 0, "^shop/between ", "!gone|once")
-	h.expect("protect -n shop --dry-run", cli.ExitNotYet, "^shop/between ", "!^shop/(gone|once)")
+	h.expect("protect -n shop --dry-run --details", cli.ExitNotYet, "^shop/between ", "!^shop/(gone|once)")
 
 	h.start("shop/gone")
 	h.expect("exposure -A", 0, "^shop/gone ")

@@ -24,7 +24,7 @@ var (
 		`|-1 +default/\S+( \(change \d+\))?\s*$` + // the rule of a flow
 		`|default/\S+ (ingress|egress|lookups|restricts lookups)|wide:default/\S+:Policy|(?m)^ *(metadata|- |spec).*$|--namespace|--close-node|built-in node`)
 
-	printedCommand = regexp.MustCompile(`(?m)(?:run|or|answer|risk|next|expected): +bulkhead ([^;&\n]+)$`)
+	printedCommand = regexp.MustCompile(`(?m)(?:run|or|answer|risk|next|Next|repeat|expected): +bulkhead ([^;&\n]+)$`)
 )
 
 // user runs commands on a host with projects. It checks the words of every output, and tries every printed command.
@@ -117,7 +117,7 @@ func TestComposeJobUsesItsOwnWords(t *testing.T) {
 
 	const accept = " --accept traffic,start --yes"
 	u.do("protect -n photos --dry-run", "flows forget photos/backup$", "^waiting .*photos/db", "--accept traffic$")
-	u.do("protect photos/web --accept traffic:default/photos-web --dry-run", "^next: bulkhead protect photos/web --accept traffic:photos/web")
+	u.do("protect photos/web --accept traffic:default/photos-web --dry-run", "Next: bulkhead protect photos/web --accept traffic:photos/web")
 	u.do("protect -n photos --details" + accept)
 	u.attempt(u.addrs["photos/web"], "photos/db", 81, flow.NewConnection, policy.Alert)
 	u.do("protect -n photos"+accept, "photos/web → photos/db TCP/81 needs a decision", "bulkhead allow photos/web photos/db TCP/81$")
@@ -213,7 +213,7 @@ func TestOneListServesSeveralProjects(t *testing.T) {
 	h.call(flow.NewConnection, "blog/app", "blog/hub")
 
 	h.expect("policy generate -n blog"+answers, 0, "warning: the answer to published:shop/hub:TCP/80 has no effect", "name: blog-hub")
-	h.expect("protect -n blog --yes"+answers+risks, cli.ExitNotYet, "applied")
+	h.expect("protect -n blog --yes"+answers+risks, cli.ExitNotYet, "Done")
 	h.expect("protect -n blog --yes"+answers+risks, 0, "2 of 2 services are enforced",
 		"warning: the answer to published:shop/hub:TCP/80 has no effect", "warning: the answer to hosts:.*backup:TCP/443 has no effect",
 		"warning: --accept job:blog/backup has no effect", "warning: --accept breaks:shop/hub has no effect")

@@ -55,7 +55,7 @@ func TestProtectClosesNode(t *testing.T) {
 	w.await(protect+",traffic --answer published:vault/db:TCP/8443=outside", "1 of 1 service is enforced")
 	w.exits(4, protect+" --close-node", "TCP/9187 was observed")
 	w.await(protect+" --close-node", "--accept traffic:vault/db")
-	w.await(protect+",traffic --close-node", "ordinary clients of vault/db", "undo:")
+	w.await(protect+",traffic --close-node", "block unknown calls from the node to vault/db", "To revert this change:")
 
 	w.run("kubectl -n vault expose deployment db --name hook --port 9443")
 	w.write("hook.yaml", "---\n"+hookPolicy)

@@ -26,26 +26,26 @@ func takeOverNamespace(w *workstation) {
 	w.write("inherited.yaml", inheritedPolicies)
 	w.run("kubectl -n legacy apply -f inherited.yaml")
 	w.await("kubectl bulkhead -n legacy graph", "→ legacy/api TCP/8080", "→ legacy/db TCP/8080")
-	w.exits(4, protect, "applied")
-	out := w.run(protect, "3 of 3 services are enforced", "; 3 have excess")
+	w.exits(4, protect, "Done.")
+	out := w.run(protect, "3 of 3 services are enforced", "legacy/api, legacy/db, legacy/web allow calls")
 	w.exits(1, "kubectl bulkhead exposure -n legacy --fail-on-excess", "same-namespace")
 
 	narrow := func() {
-		first := regexp.MustCompile(`to answer: (.*?=)CHOICE`).FindStringSubmatch(out)
+		first := regexp.MustCompile(`To answer: (.*?=)CHOICE`).FindStringSubmatch(out)
 		if first == nil {
 			w.t.Fatalf("got no question:\n%s", out)
 		}
-		w.exits(4, first[1]+"narrow --yes", "try narrower policies", "applied")
+		w.exits(4, first[1]+"narrow --yes", "try narrower policies", "Done.")
 	}
 	narrow()
-	out = w.run(protect+" && "+protect, "narrow the policies", "; 1 has excess")
+	out = w.run(protect+" && "+protect, "narrow the policies", "The policies of legacy/db allow calls")
 
 	// The owner of the chart's policy makes the printed change.
 	narrow()
 	out = w.exits(4, protect, "is managed by Helm")
 	w.write("patch.yaml", regexp.MustCompile(`(?m)^  apiVersion:.*\n(  .*\n)*`).FindString(out))
 	w.run("kubectl -n legacy patch networkpolicy chart --type merge --patch-file patch.yaml")
-	w.await(protect, "delete the shadows", "none has excess")
+	w.await(protect, "delete the policies that only raise alerts")
 
 	w.run("kubectl bulkhead exposure -n legacy --fail-on-excess")
 	w.awaitTraffic("legacy", "web", "api", true)

@@ -214,19 +214,19 @@ func protectAsTeam(admin *workstation) {
 	defer admin.run("kubectl -n team delete bhp --all; kubectl label --overwrite namespace team bulkhead.dev/mode=learn")
 	dev := admin.as(admin.t, "dev", "team")
 	dev.await("kubectl bulkhead graph", "→ team/api TCP/8080", "→ team/db TCP/8080")
-	out := dev.exits(4, protect, "apply 3 generated policies")
-	dev.await("kubectl bulkhead protect -n team", "enforce the policies of team/api, team/db, team/web", "0 of 3")
-	dev.run(dev.printed(out, "undo:"))
+	out := dev.exits(4, protect, "write 3 policies")
+	dev.await("kubectl bulkhead protect -n team", "enforce the policies of team/api, team/db, team/web")
+	dev.run(dev.printed(out, "To revert this change:"))
 
 	admin.run("kubectl label namespace team bulkhead.dev/mode=enforce")
-	dev.await("kubectl bulkhead protect -n team", "apply 3 generated policies as shadows")
-	dev.exits(4, protect, "applied")
+	dev.await("kubectl bulkhead protect -n team", "write policies that only raise alerts")
+	dev.exits(4, protect, "Done.")
 	dev.awaitTraffic("team", "api", "db", true)
 	out = dev.run(protect, "risk: your role cannot check", "3 of 3 services are enforced")
 	dev.awaitTraffic("team", "db", "web", false)
 	dev.awaitTraffic("team", "api", "db", true)
 	dev.exits(4, "kubectl bulkhead protect -n team --close", "close team for future services")
-	dev.run(dev.printed(out, "undo:"))
+	dev.run(dev.printed(out, "To revert this change:"))
 	dev.run(`test -z "$(kubectl get bhp -o name)"`)
 }
 
@@ -234,7 +234,7 @@ func protectAsTeam(admin *workstation) {
 func protectWithFiles(w *workstation) {
 	const protect = "kubectl bulkhead protect -n team --accept traffic --close --yes"
 	w.await("kubectl bulkhead mode team/db", "learn")
-	for _, step := range []string{"apply 3 generated policies in mode alert", "enforce the policies of team/api, team/db, team/web", "close team"} {
+	for _, step := range []string{"write 3 policies in mode alert", "enforce the policies of team/api, team/db, team/web", "close team"} {
 		w.await("kubectl bulkhead protect -n team --accept traffic --close", step)
 		const objects = "kubectl -n team get namespace/team -o jsonpath={.metadata}; kubectl -n team get bhp -o name"
 		before := w.run(objects)
@@ -244,17 +244,17 @@ func protectWithFiles(w *workstation) {
 		}
 		w.run(w.printed(out, "or run:"))
 	}
-	w.await(protect+" --out policies && echo done", "3 of 3 services are enforced; ", "excess permissions; 1 denial is open\n", "\nnext: ", "\ndone") // the wrong call of the team
+	w.await(protect+" --out policies && echo done", "3 of 3 services are enforced", "1 call needs your decision", "\ndone") // the wrong call of the team
 	w.awaitTraffic("team", "web", "db", false)
 	w.awaitTraffic("team", "api", "db", true)
 
 	w.run("kubectl -n team delete bhp default-deny; kubectl label --overwrite namespace team bulkhead.dev/mode=alert")
-	w.await("kubectl bulkhead protect -n team", "future services of team are open")
+	w.await("kubectl bulkhead protect -n team --details", "future services of team are open")
 	out := w.run(protect, "close team")
 	w.write("new.yaml", fmt.Sprintf(tier, "team", "new", "node3", "sleep 1200")+fmt.Sprintf(tier, "team", "newer", "node3", "sleep 1200"))
 	w.run("kubectl apply -f new.yaml; kubectl -n team wait --for=condition=Available deployment --all --timeout=180s")
 	w.await("kubectl -n team exec deployment/new -- /bin/sh -c '"+fetch("team", "newer")+"' || kubectl bulkhead -n team alerts", "team/new → team/newer TCP/8080: blocked")
-	w.run(w.printed(out, "undo:"))
+	w.run(w.printed(out, "To revert this change:"))
 	w.awaitTraffic("team", "new", "newer", true)
 	w.run("kubectl get namespace team --show-labels", "bulkhead.dev/mode=alert")
 }

@@ -55,8 +55,8 @@ func (w *workstation) followStep(command, want string) {
 	case repeatable.MatchString(command), strings.Contains(want, "3 of 3 services"): // the reader repeats protect
 		w.awaitMatch(command, "\n"+want, pattern.MatchString)
 		return
-	case strings.Contains(want, "step  apply"): // the reader repeats it until the services are ready
-		w.await("kubectl bulkhead protect -n sample", "apply 3 generated policies")
+	case strings.Contains(want, "Plan: write"): // the reader repeats it until the services are ready
+		w.await("kubectl bulkhead protect -n sample", "write 3 policies")
 		code = 4
 	}
 	if out := w.exits(code, command); !pattern.MatchString(out) {

@@ -114,9 +114,9 @@ func (w *workstation) visit(host, want string) {
 // enforceStore takes both namespaces to enforcement in three commands, and closes them.
 func enforceStore(w *workstation) {
 	const protect = "kubectl bulkhead protect -A --accept traffic"
-	w.exits(4, protect, "Is ingress/traefik a proxy", "workloads without a policy admit it too", "Who may call TCP/8000 of ingress/traefik")
-	w.exits(4, protect+" --yes --answer proxy:ingress/traefik=all,published:ingress/traefik:TCP/8000=outside", "apply 4 generated policies")
-	w.run(protect+" --yes --close", "4 of 4 services are enforced", "close ingress", "close staging")
+	w.exits(4, protect, "Is ingress/traefik a proxy", "workloads without a policy admit it too", "ingress/traefik TCP/8000 (called by")
+	w.exits(4, protect+" --yes --answer proxy:ingress/traefik=all,published:ingress/traefik:TCP/8000=outside", "write 4 policies")
+	w.run(protect+" --yes --close", "4 of 4 services are enforced", "close ingress, staging")
 	w.visit("staging.example", "served by web")
 }
 
@@ -140,8 +140,8 @@ func addRoute(w *workstation) {
 func releaseWithHook(w *workstation) {
 	trial := w.run("kubectl bulkhead protect -n staging --trial 30m migrate api --yes", "staging/migrate does not exist yet")
 	w.run("helm upgrade -n staging " + secondRelease)
-	out := w.await(w.printed(trial, "next:"), "staging/migrate → staging/db TCP/8080", "staging/api → staging/cache TCP/8080")
-	w.run(w.printed(out, "to allow the 2 that passed:"), "allowed")
+	out := w.await(w.printed(trial, "Next:"), "staging/migrate → staging/db TCP/8080", "staging/api → staging/cache TCP/8080")
+	w.run(w.printed(out, "To allow the 2 that passed:"), "allowed")
 
 	endTrial(w, trial)
 	w.run("helm upgrade -n staging " + secondRelease)
@@ -150,7 +150,7 @@ func releaseWithHook(w *workstation) {
 
 // endTrial ends a trial early, with the command that its start has printed.
 func endTrial(w *workstation, out string) {
-	w.run(w.printed(out, "undo:"))
+	w.run(w.printed(out, "To revert this change:"))
 	w.await("kubectl bulkhead status | grep -c '^trial' | sed 's/^/trials: /'", "trials: 0")
 	awaitConfirmed(w)
 }
@@ -186,7 +186,7 @@ func addEnvironment(w *workstation) {
 func failWithoutPreparation(w *workstation) {
 	w.run("kubectl bulkhead protect -n staging --trial 30m api --yes")
 	w.awaitTraffic("staging", "web", "db", false)
-	out := w.await("kubectl bulkhead protect staging/web", "denied  staging/web → staging/db TCP/8080")
+	out := w.await("kubectl bulkhead protect staging/web", "blocked  staging/web → staging/db TCP/8080")
 	if alerts := denialAlerts(w); len(alerts) != 1 {
 		w.t.Errorf("one wrong call raised the alerts %q", alerts)
 	}

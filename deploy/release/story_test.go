@@ -109,9 +109,9 @@ func (s *story) allowListed(user *workstation, protect string, p pair) {
 func (s *story) protect() {
 	s.user.await(s.bulkhead("graph"), "/api TCP/8080", "/db TCP/8080")
 	for _, step := range []struct{ flags, title string }{
-		{"", "apply 3 generated policies in mode alert"},
+		{"", "write 3 policies in mode alert"},
 		{"", fmt.Sprintf("enforce the policies of %s/api, %[1]s/db, %[1]s/web", s.namespace)},
-		{" --close", "step  close " + s.namespace},
+		{" --close", "Plan: close " + s.namespace},
 	} {
 		protect := s.bulkhead("protect --accept traffic" + step.flags + s.flags)
 		s.user.await(protect, step.title)
@@ -148,7 +148,9 @@ func (s *story) finish(endTrial func(started string)) {
 	s.awaitCall(usual, true)
 }
 
-func (s *story) undoTrial(started string) { s.user.run(s.user.printed(started, "undo:") + " --yes") }
+func (s *story) undoTrial(started string) {
+	s.user.run(s.user.printed(started, "To revert this change:") + " --yes")
+}
 
 func throughGit(s *story) {
 	s.admin.run("kubectl label namespace " + s.namespace + " pod-security.kubernetes.io/warn=baseline")
@@ -200,7 +202,7 @@ func withRoleEdit(s *story) {
 	s.admin.run("kubectl apply -f class.yaml")
 	defer kubectl("", "delete", "ingressclass", "ledger")
 	s.user.run("kubectl create ingress site --class ledger --default-backend web:8080")
-	s.user.await(s.bulkhead("protect --routes --yes"), "applied", "until the owner of namespace "+s.other+" runs")
+	s.user.await(s.bulkhead("protect --routes --yes"), "Done.", "until the owner of namespace "+s.other+" runs")
 
 	s.user.run(s.bulkhead("mode"), "enforce", "changes by administrators")
 	s.user.run("! " + s.bulkhead("mode alert"))

@@ -32,8 +32,8 @@ func (s *stage) protect(ctx context.Context, t *teller) (done bool, err error) {
 		} else if err != nil {
 			return false, err
 		}
-		if i > 0 {
-			out = out[strings.LastIndex(out, "\n\n")+2:] // only the conclusion
+		if last := strings.LastIndex(out, "\n\n"); i > 0 && last >= 0 {
+			out = out[last+2:] // only the conclusion
 		}
 		t.quote(out, 40)
 	}

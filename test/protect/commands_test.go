@@ -52,7 +52,7 @@ func runEveryKind(s *shop, namespace string) {
 		{command.Apply("it's mine.yaml"), 0, "created"},
 		{command.Shadow("Policy/shop/extra"), 0, "shop/extra"},
 		{command.Delete("shop/extra").Yes(), 0, "removed"},
-		{command.Trial(time.Hour, "shop/web").Yes(), 0, "applied"},
+		{command.Trial(time.Hour, "shop/web").Yes(), 0, "Done."},
 		{command.Protect("shop/db"), 4, "shop/db"},
 		{command.Mode("shop/web", "learn"), 0, "learn"},
 		{command.ForgetFlows("shop/web").Yes(), 0, "removed"},

@@ -32,11 +32,11 @@ func TestOnlyAcceptedIsAdded(t *testing.T) {
 	s.expect("web db 80 allow", "web db 81 allow")
 	s.await("bulkhead review", "shop/db TCP/80", "shop/db TCP/81", "the emergency switch let it pass")
 	s.run(0, "bulkhead mode --lift --yes", "2 connections that policy denies passed under the switch")
-	s.run(0, protectShop+" --yes", "denied  shop/web → shop/db TCP/80", "run: bulkhead allow shop/web shop/db TCP/81",
-		"to allow the 2 that passed: bulkhead allow shop/web shop/db TCP/8", "2 denials are open")
+	s.run(0, protectShop+" --yes", "passed  shop/web → shop/db TCP/80", "run: bulkhead allow shop/web shop/db TCP/81",
+		"To allow the 2 that passed: bulkhead allow shop/web shop/db TCP/8", "2 calls need your decision")
 
 	s.run(0, "bulkhead review accept shop/web shop/db TCP/81", "bulkhead allow shop/web shop/db TCP/81")
-	s.run(0, protectShop+" --yes", "accepted: shop/web → shop/db TCP/81", "1 denial is open")
+	s.run(0, protectShop+" --yes", "shop/web  shop/db TCP/81", "1 call needs your decision")
 	s.expect("web db 81 allow", "web api 80 allow", "web db 80 deny", "web api 81 deny")
 }
 
@@ -51,19 +51,19 @@ func TestDenials(t *testing.T) {
 	s.expect(scan...)
 	s.await("bulkhead alerts", "shop/api")
 	s.await(protectShop, "20 further denials went to closed ports")
-	out := s.run(0, protectShop+" --yes", "denied  shop/web → shop/api TCP/81", "run: bulkhead allow shop/web shop/api TCP/81", "1 denial is open")
+	out := s.run(0, protectShop+" --yes", "blocked  shop/web → shop/api TCP/81", "run: bulkhead allow shop/web shop/api TCP/81", "1 call needs your decision")
 	s.expect("web api 81 deny")
 	s.run(0, s.printed(out, "run:"))
 	s.expect("web api 81 allow", "web db 80 deny")
 
-	s.await("bulkhead protect shop/db", "denied  shop/web → shop/db TCP/80")
+	s.await("bulkhead protect shop/db", "blocked  shop/web → shop/db TCP/80")
 	s.run(0, s.printed(s.run(0, "bulkhead protect shop/db"), "or:"))
-	if out := s.run(0, protectShop); strings.Contains(out, "denied  ") {
+	if out := s.run(0, protectShop); strings.Contains(out, "blocked  ") {
 		t.Error("a settled denial is still listed")
 	}
 
 	s.expect("api web 80 deny")
-	s.await(protectShop, "denied  shop/api → shop/web TCP/80")
+	s.await(protectShop, "blocked  shop/api → shop/web TCP/80")
 	s.answer("a", "y", "n")
 	s.expect("api web 80 allow", "web db 80 deny")
 }
@@ -94,19 +94,19 @@ func TestRemedies(t *testing.T) {
 	s.run(0, `echo '{apiVersion: bulkhead.dev/v1alpha1, kind: Policy, metadata: {name: job, namespace: shop},
 		spec: {podSelector: {matchLabels: {app: former}}, policyTypes: [Egress]}}' | bulkhead policy apply --yes -f -`)
 	const job = "bulkhead protect shop/job --accept traffic --yes"
-	s.run(4, job, "applied")
+	s.run(4, job, "Done.")
 	s.run(0, "bulkhead policy delete --yes shop/job-generated")
 	s.run(0, "bulkhead mode shop/job learn")
 	s.expect("job idle 80 allow")
 	s.await("bulkhead graph", "→ shop/idle TCP/80")
 	s.run(0, `echo '{apiVersion: bulkhead.dev/v1alpha1, kind: Policy, metadata: {name: job, namespace: shop}, spec: {podSelector: {matchLabels: {app: job}},
 		policyTypes: [Egress], egress: [{to: [{podSelector: {matchLabels: {app: db}}}]}]}}' | bulkhead policy apply --yes -f - && bulkhead mode shop/job alert`)
-	s.run(0, s.printed(s.run(4, job, "the step would break shop/job → shop/idle TCP/80"), "run:"))
+	s.run(0, s.printed(s.run(4, job, "the change would break shop/job → shop/idle TCP/80"), "run:"))
 	s.run(0, job)
 	s.expect("job idle 80 allow", "job db 80 allow", "job web 80 deny")
 
 	// A service without traffic is named on its own, although only a namespace can be closed.
-	out = s.run(4, "bulkhead protect other/tool --accept traffic", "it has no connections")
+	out = s.run(4, "bulkhead protect other/tool --accept traffic", "it has no calls")
 	s.run(0, s.printed(out, "run:")+" --yes", "1 of 1")
 }
 
@@ -119,9 +119,9 @@ func TestTrialCallsNeedDecision(t *testing.T) {
 	s.run(0, "bulkhead protect shop/job --trial 1h --yes")
 	s.expect("job db 80 allow", "job api 80 allow")
 	s.await("bulkhead review", "shop/db TCP/80", "shop/api TCP/80", "only a rule that expires allowed it")
-	s.await(protectShop+" --yes", "to allow the 2 that passed: bulkhead allow shop/job ", " && bulkhead allow shop/job ")
+	s.await(protectShop+" --yes", "To allow the 2 that passed: bulkhead allow shop/job ", " && bulkhead allow shop/job ")
 	s.run(0, "bulkhead review accept shop/job shop/db TCP/80")
-	s.await(protectShop+" --yes", "accepted: shop/job → shop/db TCP/80")
+	s.await(protectShop+" --yes", "shop/job  shop/db TCP/80")
 	s.run(0, "bulkhead policy delete --yes $(bulkhead policy get -o name | grep trial)")
 	s.expect("job db 80 allow", "job api 80 deny")
 }

@@ -188,9 +188,9 @@ func TestProtectRestrictsLookups(t *testing.T) {
 	s.resolves("absent.example", false)
 	s.await("bulkhead graph", "→ shop/db TCP/80")
 	s.run(4, protectShop+" --lookups --yes", "it is not enforced yet; first run protect without --lookups")
-	s.run(4, protectShop+" --yes", "DNS stays open")
-	out := s.run(0, protectShop+" --yes", "DNS stays open for shop/db, shop/web")
-	step := s.printed(out, "to see the step:") + " --yes"
+	s.run(4, protectShop+" --yes")
+	out := s.run(0, protectShop+" --yes --details", "Still open: DNS", "DNS stays open for shop/db, shop/web")
+	step := s.printed(out, "names of lookups; to restrict that:") + " --yes"
 	s.run(0, "bulkhead exposure -n shop", "DNS lookups")
 
 	// The names outlast the daemon. The first run only reports other names.
@@ -206,7 +206,7 @@ func TestProtectRestrictsLookups(t *testing.T) {
 	s.run(4, step+" --out files", "wrote")
 	s.run(1, "grep 'mode: shadow' files/*db-lookups*")
 	out = s.run(0, step)
-	s.run(0, step, "no policy needs a change")
+	s.run(0, step, "No policy needs a change")
 	s.run(0, protectShop)
 	if text := s.run(0, "bulkhead exposure -n shop"); strings.Contains(text, "DNS lookups") {
 		t.Error("exposure calls the lookups open, want them restricted")
@@ -223,7 +223,7 @@ func TestProtectRestrictsLookups(t *testing.T) {
 	if strings.Contains(alerts, "absent.example") {
 		t.Error("got an alert for a name that never existed, want none")
 	}
-	s.run(0, protectShop, "denied  shop/db → new.partner.example lookup", "allow shop/db new.partner.example TCP/443")
+	s.run(0, protectShop, "blocked  shop/db → new.partner.example lookup", "allow shop/db new.partner.example TCP/443")
 	s.run(0, "bulkhead review", "denied  shop/db → new.partner.example lookup")
 	s.run(0, "bulkhead status", " lookup")
 	id := regexp.MustCompile(`"id": ?"(\w+)"`).FindStringSubmatch(alerts)[1]
@@ -244,7 +244,7 @@ func TestProtectRestrictsLookups(t *testing.T) {
 	}
 	s.run(0, "bulkhead exposure shop/db", "can look up _ldap._tcp.corp.example")
 	s.run(3, "bulkhead deny shop/db api.vendor.example lookup", "allowed by shop/db egress")
-	s.run(0, s.printed(out, "undo:"))
+	s.run(0, s.printed(out, "To revert this change:"))
 	s.resolves("unrelated.example", true)
 }
 

@@ -142,19 +142,22 @@ func (s *shop) answer(lines ...string) string {
 	return out.String()
 }
 
-const protectShop = "bulkhead protect -n shop --accept traffic"
+const (
+	protectShop = "bulkhead protect -n shop --accept traffic"
+	next        = "(?:Next|repeat):" // the label of the command that continues
+)
 
 // TestPrintedCommands reaches enforcement with only the commands that the output contains, and undoes each step.
 func TestPrintedCommands(t *testing.T) {
 	s := newShop(t, "learn")
-	out := s.run(4, "bulkhead protect -n shop --yes", "waiting  shop/api, shop/db, shop/web: too few connections", "0 of 3 services are enforced")
-	out = s.run(4, s.printed(out, "to accept the risk:"), "apply 3 generated policies in mode alert")
+	out := s.run(4, "bulkhead protect -n shop --yes", "waiting  shop/api, shop/db, shop/web: too few calls", "0 of 3 services are enforced")
+	out = s.run(4, s.printed(out, "to accept the risk:"), "write 3 policies in mode alert")
 	s.run(0, `test -z "$(bulkhead policy get -o name)"`)
 
-	apply := s.printed(out, "next:")
-	s.run(0, s.printed(s.run(4, apply), "undo:"))
+	apply := s.printed(out, next)
+	s.run(0, s.printed(s.run(4, apply), "To revert this change:"))
 	s.run(0, `test -z "$(bulkhead policy get -o name)" && bulkhead mode shop/db`, "learn")
-	s.run(4, apply, "applied")
+	s.run(4, apply, "Done.")
 
 	// The trial finds a missing call and a wrong one. Neither is decided by --yes, and db does not wait for them.
 	s.expect("web api 81 allow", "api web 80 allow")
@@ -164,20 +167,20 @@ func TestPrintedCommands(t *testing.T) {
 	s.run(0, "bulkhead review accept shop/web shop/api TCP/81 && bulkhead review refuse shop/api shop/web TCP/80",
 		"policy still denies it; to add the rules: bulkhead allow shop/web shop/api TCP/81")
 	s.run(4, apply, "add the allowed calls to the policies of shop/api, shop/web")
-	out = s.run(0, apply, "3 of 3 services are enforced", "future services of shop are open")
+	out = s.run(0, apply+" --details", "3 of 3 services are enforced", "future services of shop are open")
 	s.expect("web api 80 allow", "web api 81 allow", "api db 80 allow", "api web 80 deny")
-	s.run(0, s.printed(out, "undo:"))
+	s.run(0, s.printed(out, "To revert this change:"))
 	s.expect("api web 80 allow", "web db 80 deny")
 	s.run(0, apply)
 
-	s.run(0, s.printed(out, "to close it:")+" --yes", "default-deny", "a new service")
+	s.run(0, s.printed(out, "to restrict them:")+" --yes", "close shop", "a new service")
 	s.expect("web api 80 allow", "api db 80 allow")
-	closeNode := s.printed(s.run(0, "bulkhead protect -n shop"), "to restrict that:") + " --yes"
-	s.run(4, closeNode, "block none")
-	s.run(0, closeNode, "ordinary clients")
+	closeNode := s.printed(s.run(0, "bulkhead protect -n shop --details"), "every port of .*; to restrict that:") + " --yes"
+	s.run(4, closeNode, "raise alerts for unknown calls from the node")
+	s.run(0, closeNode, "block unknown calls from the node")
 	s.expect("web api 80 allow", "api db 80 allow")
 	var report rollout.Report
-	if err := json.Unmarshal([]byte(s.run(0, "bulkhead protect -n shop -o json")), &report); err != nil || !report.Done || len(report.Steps)+len(report.Notes) > 0 {
+	if err := json.Unmarshal([]byte(s.run(0, "bulkhead protect -n shop -o json")), &report); err != nil || !report.Done || len(report.Steps) > 0 || len(report.Notes) != 1 { // DNS stays open
 		t.Errorf("a run after the last step: %+v, %v", report, err)
 	}
 	s.run(0, "bulkhead mode other/tool", "learn")
@@ -189,15 +192,15 @@ func TestPrintedCommands(t *testing.T) {
 // TestTerminal answers the questions. The default mode is enforce, as in the chart, and must not apply to a new policy.
 func TestTerminal(t *testing.T) {
 	s := newShop(t, "enforce")
-	if out := s.answer("s", "n"); lacks(out, []string{"kind: Policy", "0 of 3"}) || strings.Contains(out, "applied") {
+	if out := s.answer("s", "n"); lacks(out, []string{"kind: Policy", "Nothing was changed"}) || strings.Contains(out, "Done.") {
 		t.Error("a declined step was applied, or its policies were not shown")
 	}
 	s.answer("y")
 	s.expect("web db 80 allow")
 	s.await("bulkhead review", "shop/db TCP/80")
 	s.answer("a", "y", "y")
-	if out := s.answer("y", "y"); lacks(out, []string{"close shop for future services", "3 of 3"}) {
-		t.Error("the namespace is not enforced and closed")
+	if out := s.answer("y", "y"); lacks(out, []string{"3 of 3", "services that you add later"}) || strings.Count(out, "[y/N") != 1 {
+		t.Error("the namespace is not enforced, or a step was offered that no flag requested")
 	}
 	s.expect("web db 80 allow", "web api 80 allow", "db web 80 deny")
 }
@@ -206,7 +209,7 @@ func TestTerminal(t *testing.T) {
 func TestEnforcedDenialStays(t *testing.T) {
 	s := newShop(t, "enforce")
 	s.run(0, `echo '{apiVersion: bulkhead.dev/v1alpha1, kind: GlobalPolicy, metadata: {name: no-81}, spec: {namespaceSelector: {}, podSelector: {}, ingress: [{action: Deny, ports: [{port: 81}]}]}}' | bulkhead policy apply --yes -f -`)
-	s.run(4, protectShop+" --yes", "as shadows")
+	s.run(4, protectShop+" --yes", "only raise alerts")
 	s.expect("web api 81 deny", "web api 80 allow")
 	s.run(0, protectShop+" --yes", "3 of 3")
 	s.expect("web api 81 deny", "web api 80 allow", "api db 80 allow", "web db 80 deny")
@@ -220,9 +223,9 @@ func TestFiles(t *testing.T) {
 	out := s.run(4, "bulkhead protect shop/db --accept traffic --out policies --yes", "wrote  policies/shop-db.yaml")
 	s.run(0, `test -z "$(bulkhead policy get -o name)" && bulkhead mode shop/db`, "learn")
 	s.run(0, s.printed(out, "until you run:"))
-	out = s.run(4, s.printed(out, "next:")+" --yes", "enforce the policies of shop/db")
+	out = s.run(4, s.printed(out, next)+" --yes", "enforce the policies of shop/db")
 	s.run(0, s.printed(out, "until you run:"))
-	s.run(0, s.printed(out, "next:"), "1 of 1")
+	s.run(0, s.printed(out, next), "1 of 1")
 	s.expect("api db 80 allow", "web db 80 deny", "api web 80 allow")
 	if files, _ := filepath.Glob(s.dir + "/policies/*.yaml"); len(files) != 1 {
 		t.Errorf("files: %q", files)
@@ -235,8 +238,8 @@ func TestFiles(t *testing.T) {
 func TestAcceptedBreak(t *testing.T) {
 	s := newShop(t, "alert")
 	s.run(0, `echo '{apiVersion: bulkhead.dev/v1alpha1, kind: Policy, metadata: {name: db, namespace: shop}, spec: {podSelector: {matchLabels: {app: db}}, ingress: [{ports: [{port: 81}]}]}}' | bulkhead policy apply --yes -f -`)
-	out := s.run(4, "bulkhead protect shop/db --accept traffic --yes", "the step would break shop/api → shop/db TCP/80")
-	s.run(0, s.printed(out, "to accept the risk:")+" --yes", "accepted: the step would break", "1 of 1")
+	out := s.run(4, "bulkhead protect shop/db --accept traffic --yes", "the change would break shop/api → shop/db TCP/80")
+	s.run(0, s.printed(out, "to accept the risk:")+" --yes", "accepted: the change would break", "1 of 1")
 	s.expect("api db 80 deny", "api db 81 allow")
 }
 
@@ -250,17 +253,18 @@ func TestCloseProject(t *testing.T) {
 	s.expect("front store 80 allow")
 	s.await("bulkhead graph", "→ shop/my_blog-store TCP/80")
 	const protect = "bulkhead protect -n my_blog --accept traffic --yes"
-	s.run(4, protect, "apply 2 generated policies")
-	out := s.run(4, protect, "2 of 3", "future services of my_blog are open")
-	out = s.run(0, s.printed(out, "to close it:")+" --yes", "default-deny-my.blog", "my_blog/NAME --trial 1h", "3 of 3")
+	s.run(4, protect, "write 2 policies")
+	out := s.run(4, protect+" --details", "2 of 3", "future services of my_blog are open")
+	out = s.run(0, s.printed(out, "to restrict them:")+" --yes", "close my_blog", "my_blog/NAME --trial 1h", "3 of 3")
+	s.run(0, "bulkhead policy get -o name", "default-deny-my.blog")
 	s.expect("front store 80 allow", "web silent 80 deny", "silent web 80 deny", "web db 80 allow")
-	if again := s.run(0, protect+" --close", "shop/my_blog-silent has no policy of its own"); strings.Contains(again, "step ") {
+	if again := s.run(0, protect+" --close", "shop/my_blog-silent has no policy of its own"); strings.Contains(again, "Plan: ") {
 		t.Error("the project was closed twice")
 	}
 	s.run(0, "bulkhead allow my_blog/silent my_blog/store 80 --yes")
 	if ruled := s.run(0, protect); strings.Contains(ruled, "no policy of its own") {
 		t.Errorf("got a request for the calls of a service that has its rules:\n%s", ruled)
 	}
-	s.run(0, s.printed(out, "undo:"))
+	s.run(0, s.printed(out, "To revert this change:"))
 	s.expect("web silent 80 allow", "web store 80 deny")
 }

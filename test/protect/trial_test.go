@@ -29,17 +29,18 @@ func TestTrial(t *testing.T) {
 
 	out := s.run(4, "bulkhead protect -n shop --trial 1h migrate web", "let shop/migrate, shop/web make new calls until", "Deny rules")
 	s.expect("web db 80 deny")
-	s.run(0, s.printed(out, "next:"), "applied")
+	s.run(0, s.printed(out, next), "Done.")
 	s.run(0, "bulkhead status", "trial      shop/migrate may make new calls until")
 	s.run(0, "bulkhead mode other/tool -o json", `"status": "open"`)
 	if err := s.Attach(t.Context(), "shop/migrate-1"); err != nil {
 		t.Fatal(err)
 	}
 	s.expect("migrate db 80 allow", "web db 80 allow", "web api 81 allow", "migrate db 81 deny", "api web 80 deny", "db api 80 deny")
+	s.await("bulkhead explain shop/db shop/migrate TCP/80 >/dev/null; echo exit code $?", "exit code 0")
 
 	// Nothing is kept without a decision, and an accepted call is written while the trial still runs.
 	s.await("bulkhead protect -n shop", "passed  shop/migrate → shop/db TCP/80", "shop/web → shop/api TCP/81", "the trial of shop/web runs until")
-	if out := s.run(0, protectShop+" --yes"); strings.Contains(out, "step ") {
+	if out := s.run(0, protectShop+" --yes"); strings.Contains(out, "Plan: ") {
 		t.Error("--yes took a step for the calls of a trial")
 	}
 	s.run(0, "bulkhead review accept shop/migrate shop/db TCP/80 && bulkhead review accept shop/web shop/api TCP/81")
@@ -70,7 +71,7 @@ func TestTrialUsage(t *testing.T) {
 	s.run(2, "bulkhead protect -n shop --trial 1h", "needs the services")
 	s.run(2, "bulkhead protect --trial 200h shop/web", "want 1s to 168h")
 	out := s.run(0, "bulkhead protect --trial 1h shop/webb --yes", "shop/webb does not exist yet", "did you mean shop/web?")
-	s.run(0, s.printed(out, "undo:"))
+	s.run(0, s.printed(out, "To revert this change:"))
 	s.run(0, `test -z "$(bulkhead policy get -o name)"`)
 }
 
@@ -78,9 +79,9 @@ func TestTrialUsage(t *testing.T) {
 func TestAllNamespaces(t *testing.T) {
 	s := newShop(t, "learn", "---\n{apiVersion: v1, kind: Pod, metadata: {name: dns-1, namespace: kube-system, labels: {app: dns}}}\n")
 	const protect = "bulkhead protect -A --accept traffic --yes"
-	s.run(4, protect, "apply 3 generated policies", "kube-system is left out")
-	out := s.run(4, protect, "3 of 4 services are enforced", "future services of other, shop are open")
-	s.run(0, s.printed(out, "to close them:")+" --yes", "close other", "close shop", "4 of 4")
+	s.run(4, protect+" --details", "write 3 policies", "kube-system is left out")
+	out := s.run(4, protect+" --details", "3 of 4 services are enforced", "future services of other, shop are open")
+	s.run(0, s.printed(out, "to restrict them:")+" --yes", "close other, shop", "4 of 4")
 	s.expect("web api 80 allow", "web db 80 deny")
 	s.run(0, "bulkhead mode kube-system/dns", "learn")
 }

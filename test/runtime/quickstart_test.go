@@ -67,7 +67,7 @@ func (d *docker) typeInSample(command, want string) error {
 		return err
 	}
 	script := strings.Replace(command, "docker compose", "docker-compose", 1)
-	if strings.Contains(want, "0 of 3 services are enforced") {
+	if strings.Contains(want, "Plan: write") {
 		script += "; test $? = 4" // steps remain
 	}
 	if strings.HasPrefix(command, "bulkhead explain") {

@@ -210,7 +210,8 @@ func (c *command) changes() (numbers []int) {
 			}
 		}
 	}
-	return numbers
+	slices.Sort(numbers)
+	return slices.Compact(numbers) // several steps of protect can be one change
 }
 
 // listed returns the services that the command lists.

@@ -197,7 +197,7 @@ func (k *checker) wordsAgree(t *turn, c *command) {
 	if slices.ContainsFunc(c.Steps, func(s protectStep) bool { return s.Action == "narrow" && s.State == "written" }) {
 		for _, q := range c.Questions {
 			chosen := find(q.Choices, func(x choice) bool { return x.Name == q.Answer })
-			k.require(t, "promised-shadows", !strings.Contains(chosen.Effect, "shadow"), "the answer to %s promises to %s", q.ID, chosen.Effect)
+			k.require(t, "promised-shadows", !strings.Contains(chosen.Effect, "raise alerts"), "the answer to %s promises to %s", q.ID, chosen.Effect)
 		}
 	}
 

@@ -282,10 +282,10 @@ func (k *checker) releaseIsSafe(t *turn) {
 		lackedResolver := k.compose && x.client == t.release.service.id && isName(x.server) && t.before.verdicts[x].allowed() == yes
 		meant := t.release.ruled && (slices.Contains(t.release.kept, x) || lackedResolver)
 
-		// The user may have started a trial for the new name, which opens the calls that it makes.
+		// The user may have started a trial for the new name, which opens the calls from and to it.
 		s := t.release.service
 		newName := s.project + "/" + t.release.name
-		inTrial := newName != s.id && k.trials[newName] && x.client == s.id
+		inTrial := newName != s.id && k.trials[newName] && x.touches(s.id)
 		k.require(t, "opens-"+k.kindOf(x), !opens || meant || inTrial, "%v was blocked, and passes after the release", x)
 	}
 }

@@ -13,9 +13,9 @@ const (
 	activePoll   = 250 * time.Millisecond
 )
 
-// awaitActive waits until the nodes report a step as active, so that the next run or a script sees its result. A
+// awaitActive waits until the nodes report some steps as active, so that the next run or a script sees its result. A
 // service whose rules remain unconfirmed gets a blocker.
-func (r *run) awaitActive(ctx context.Context, step *rollout.Step) error {
+func (r *run) awaitActive(ctx context.Context, steps []*rollout.Step) error {
 	// A user without access to the daemons has only ServiceGraph objects, which lag and do not report the protection.
 	if r.Facts.Team {
 		return nil
@@ -27,9 +27,11 @@ func (r *run) awaitActive(ctx context.Context, step *rollout.Step) error {
 		if err := current.LoadPolicies(ctx, r.env.RawClient()); err != nil {
 			return err
 		}
-		policiesActive := current.HasAll(step.Change)
-		modesActive := r.RecheckServices(step, current.Modes)
-		if (policiesActive && modesActive) || time.Now().After(deadline) {
+		active := true
+		for _, step := range steps {
+			active = r.RecheckServices(step, current.Modes) && current.HasAll(step.Change) && active
+		}
+		if active || time.Now().After(deadline) {
 			return nil
 		}
 		if !cli.Sleep(ctx, activePoll) {

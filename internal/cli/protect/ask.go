@@ -3,12 +3,10 @@ package protect
 import (
 	"context"
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/rollout"
-	"github.com/bulkhead-firewall/bulkhead/internal/rules/proposal"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 )
@@ -51,73 +49,32 @@ func (r *run) askDecision() (decision string, opposite func(command.Call) comman
 }
 
 func (r *run) ask(question string) string {
-	fmt.Fprint(r.env.Err, question+" ")
+	r.printed = true
+	fmt.Fprint(r.env.Err, quote.Text(question)+" ")
 	line, _ := r.terminal.ReadString('\n') // the end of the input is no answer, which changes nothing
 	return strings.ToLower(strings.TrimSpace(line))
 }
 
-// confirm asks the user whether to take a step. Without a terminal, --yes decides.
-func (r *run) confirm(step *rollout.Step) bool {
+// confirm asks the user whether to take a batch. Without a terminal, --yes decides.
+func (r *run) confirm(b rollout.Batch) bool {
 	if r.terminal == nil {
 		return r.Opts.Yes
 	}
-	question := "Continue? [y/N]"
-	if step.Policies != "" {
-		question = "Continue? [y/N, d for the details, or s to show the policies]"
-	}
+	title := r.title(b.Steps)
 	for {
-		switch answer := r.ask(question); answer {
-		case "d":
-			r.printRules(step, true)
-		case "s":
-			r.printYAML(step.Policies)
-		default:
+		answer := r.ask(strings.ToUpper(title[:1]) + title[1:] + "? [y/N, d for details]")
+		if answer != "d" && answer != "s" {
 			return answer == "y" || answer == "yes"
 		}
-	}
-}
-
-// askChoice returns the name of the choice that the user enters, or "" for an empty line.
-func (r *run) askChoice(q api.Question) string {
-	r.paragraph()
-	r.printQuestions([]api.Question{q})
-	names := proposal.ChoiceNames(q)
-	for {
-		answer := r.ask(quote.Text(strings.Join(names, ", ")) + ", or Enter to decide later:")
-		if answer == "" || slices.Contains(names, answer) || (q.Networks && proposal.Networks(answer) != nil) {
-			return answer
+		for _, step := range b.Steps {
+			if answer == "d" {
+				r.printRules(step)
+			} else {
+				r.printYAML(step.Policies)
+			}
+		}
+		if answer == "d" {
+			r.out().Prose("To see the policies, type s.")
 		}
 	}
-}
-
-// printQuestions prints some questions. Neighbors that have the same choices share the list of them.
-func (r *run) printQuestions(list []api.Question) {
-	out := r.out()
-	for i, q := range list {
-		out.Warning("question  ", "%s", q.Text)
-		if i+1 < len(list) && slices.Equal(q.Choices, list[i+1].Choices) && q.Networks == list[i+1].Networks {
-			continue
-		}
-		for _, c := range q.Choices {
-			out.Item(fmt.Sprintf("%s%-10s ", indent, c.Name+":"), "%s", c.Effect)
-		}
-		if q.Networks {
-			out.Item(fmt.Sprintf("%s%-10s ", indent, "CIDRs:"), "only these networks, as in %s", proposal.NetworksExample)
-		}
-	}
-}
-
-// printOpenQuestions prints the questions that a terminal has not shown already, and one command that answers them all.
-func (r *run) printOpenQuestions() {
-	open := slices.DeleteFunc(slices.Clone(r.Report.Questions), func(q api.Question) bool { return !q.Open() })
-	if len(open) == 0 || r.terminal != nil {
-		return
-	}
-	for _, q := range r.followUps {
-		q.Text = "Only if you narrow: " + q.Text
-		open = append(open, q)
-	}
-	r.paragraph()
-	r.printQuestions(open)
-	r.out().Item("to answer: ", "%s", r.AnswerAll(open))
 }

@@ -208,9 +208,9 @@ func TestClosingWaitsForRefusedCall(t *testing.T) {
 	s.apply("enforce", nativePolicy("db", selectsDB+", policyTypes: [Egress]"))
 	s.apply("", nativePolicy("copy", selectsDB+", isolate: false, ingress: [{ports: [{port: 7000}]}, "+fromClients+"]"))
 
-	s.protect("", "--yes --close", "although you have denied it", "bulkhead "+remedy, "!applied")
+	s.protect("", "--yes --close", "although you have denied it", "bulkhead "+remedy, "!Done.")
 	s.command(remedy)
-	s.protect("", "--yes --close", "applied")
+	s.protect("", "--yes --close", "Done.")
 	s.expect(true, apiCall)
 	s.expect(false, plannedCall)
 }
@@ -233,7 +233,7 @@ func TestPromotionWaitsForLaterRefusal(t *testing.T) {
 
 			s.protect("", "--yes shop/api", "which you have denied", "bulkhead "+remedy)
 			s.command(remedy)
-			s.protect("", "--yes shop/api", "enforce the policies of shop/api", "applied")
+			s.protect("", "--yes shop/api", "enforce the policies of shop/api", "Done.")
 			if d := s.decide(plannedCall); d.Egress.Verdict == policy.Allow {
 				t.Errorf("got %+v, want the client to deny the call", d.Egress)
 			}

@@ -50,7 +50,7 @@ func TestLaterRunDeletesRemainingNodeShadows(t *testing.T) {
 		{"-n shop", "mine"},
 	} {
 		out, err := s.run("", strings.Fields(tt.args+" --close-node --yes")...)
-		if got := strings.Join(s.shadowNames(), " "); err != nil || got != tt.left || !strings.Contains(out, "delete the shadows that remain") {
+		if got := strings.Join(s.shadowNames(), " "); err != nil || got != tt.left || !strings.Contains(out, discarded) {
 			t.Errorf("%s: got the shadows %q and %v, want %q\n%s", tt.args, got, err, tt.left, out)
 		}
 	}

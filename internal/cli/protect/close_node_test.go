@@ -34,14 +34,14 @@ func newScrapedShop(t *testing.T, edits ...func(*identity.Workload)) *scene {
 
 func TestTranscriptOfClosingTheNode(t *testing.T) {
 	x := record(t, newScrapedShop(t), "close-node")
-	out := x.enter("bulkhead protect -n shop --close-node --yes")
+	out := x.enter("bulkhead protect -n shop --close-node")
 	x.expect(true, scrape, nodeQuery)
 
-	out = x.enter(x.printed(out, "next:") + " --yes")
+	out = x.enter(x.next(out))
 	x.expect(true, scrape, call{"shop/web", "shop/db", 5432})
 	x.expect(false, nodeQuery, call{ownNode, "shop/web", 80})
 
-	x.enter(x.printed(out, "undo:") + " --yes")
+	x.enter(x.printed(out, "To revert this change:") + " --yes")
 	x.expect(true, nodeQuery)
 }
 
@@ -68,13 +68,13 @@ func TestLateCallOfTheNodeNeedsADecision(t *testing.T) {
 		t.Run(verb, func(t *testing.T) {
 			x := record(t, newScrapedShop(t), "close-node-"+verb)
 			x.dial(nodeQuery)
-			x.enter("bulkhead protect -n shop --close-node --yes")
-			x.enter("bulkhead protect -n shop --close-node --yes")
+			x.enter("bulkhead protect -n shop --close-node")
+			x.enter("bulkhead protect -n shop --close-node")
 			x.expect(true, nodeQuery)
 			x.expect(false, call{ownNode, "shop/web", 80})
 
 			x.enter("bulkhead " + verb + " node shop/db TCP/5432 --yes")
-			x.enter("bulkhead protect -n shop --close-node --yes")
+			x.enter("bulkhead protect -n shop --close-node")
 			x.expect(allowed, nodeQuery)
 			x.expect(true, scrape)
 			x.expect(false, call{ownNode, "shop/db", 22})

@@ -23,27 +23,25 @@ import (
 const longHelp = `Take the services of a namespace or Compose project, or the named ones, from learning to enforcement. With -A, take
 those of all namespaces but kube-system.
 
-Each run shows where every service stands, and takes its next step after confirmation: it applies a generated
-policy in mode alert, adds the calls that you allowed, or enforces. Ready services do not wait for the
-others. A waiting service comes with its reason and remedy, and every step with the command that undoes it.
-Without a terminal, the command only prints the plan unless you give --yes, which never decides a review.
-It also lists the denied calls from and to its services, each with the commands that allow or deny it.
+The first run shows the calls that were seen, and writes policies for them in mode alert, which blocks nothing. The
+next run enforces them. Ready services do not wait for the others, and a waiting one comes with its reason and remedy.
+You confirm once for what blocks nothing, and once for what blocks. Each confirmation is one change for "bulkhead undo".
+Without a terminal, the command only prints the plan unless you give --yes, which allows no call that was blocked.
 
-A step lists what it allows beyond the observed traffic, and the directions that it closes. Where the traffic cannot
-decide, such as who may call a published port, the command asks. Without a terminal it prints the questions, which
---answer answers. The policy records the answer. It also asks about each policy that keeps a service open, and
-tries a narrower one without blocking. See "bulkhead exposure".
+Where the traffic cannot decide, such as who may call a published port, the command asks. Without a terminal it prints
+the questions, which --answer answers.
 
---trial prepares a hook, a restore or a new dependency: for a limited time, the named services may make new calls.
-They need not exist yet. The next run lists the calls that they made, and keeps only those that you allow.
+--lookups, --close-node and --close restrict more, and can be combined. --trial prepares a hook, a restore or a new
+service: for a limited time, the named services may make new calls, and a new one may also be called. The next run
+lists those calls, and keeps only the ones that you allow.
 
 --accept proceeds despite a risk, for one service (RISK:SERVICE) or for all:
 
-  traffic     too few connections were seen to expect that none is missing
+  traffic     too few calls were seen to expect that none is missing; a confirmation on a terminal accepts this
   start       no start of the service was seen
-  job         no connection of a CronJob was seen
-  breaks      the step blocks a recorded call
-  incomplete  the preview lacks the connections of some nodes
+  job         no call of a CronJob was seen
+  breaks      the change blocks a call that was seen, or packets that an open alert names
+  incomplete  the preview lacks the calls of some nodes
 
 The exit code is 0 if every service is enforced, and 4 if steps remain.`
 
@@ -89,7 +87,7 @@ func Command(env *cli.Env) *cobra.Command {
 		},
 	}
 	values.register(cmd)
-	env.OutFlag(cmd, &values.Out, "write the steps to files in this directory instead of applying them")
+	env.OutFlag(cmd, &values.Out, "write the changes to files in this directory instead of applying them")
 	return cmd
 }
 
@@ -97,17 +95,17 @@ func (v *flags) register(cmd *cobra.Command) {
 	f := cmd.Flags()
 	f.StringSliceVar(&v.Accept, "accept", nil, "proceed despite these risks: RISK or RISK:SERVICE")
 	f.StringSliceVar(&v.answers, "answer", nil, "answer a question: QUESTION=CHOICE")
-	f.BoolVar(&v.Details, "details", false, "list every service and note, and every rule of a step with its evidence")
+	f.BoolVar(&v.Details, "details", false, "list every service, note, question and rule, with its evidence")
 	f.BoolVar(&v.Close, "close", false, "when all services are enforced, also isolate the namespace's future services")
-	f.BoolVar(&v.lookups, "lookups", false, "only restrict the DNS lookups of enforced services; the first run blocks nothing")
-	f.BoolVar(&v.closeNode, "close-node", false, "only restrict the node and host-network containers as clients; the first run blocks nothing")
+	f.BoolVar(&v.lookups, "lookups", false, "restrict the DNS lookups of enforced services; the first run blocks nothing")
+	f.BoolVar(&v.closeNode, "close-node", false, "restrict the node and host-network containers as clients; the first run blocks nothing")
 	f.BoolVar(&v.routes, "routes", false, "only allow the calls that Ingresses and Gateway API routes declare")
 	f.BoolVar(&v.prune, "prune", false, "only remove the permissions that you denied, that are unused, or that name missing namespaces")
 	f.DurationVar(&v.Idle, "idle", exposure.DefaultIdle, "count a permission as unused after this long")
 	f.BoolVar(&v.DryRun, "dry-run", false, "only print the plan; ask nothing and change nothing")
 	f.BoolVar(&v.takeOver, "take-over", false, "only bring the changes of live commands, such as allow and deny, into the files of --out")
 	f.DurationVar(&v.Trial, "trial", 0, "let the named services make new calls for this long (1s to 168h)")
-	f.BoolVar(&v.Yes, "yes", false, "take the steps without confirmation")
+	f.BoolVar(&v.Yes, "yes", false, "make the changes without confirmation")
 	cli.Complete(cmd, "accept", rollout.Risks...)
 }
 
@@ -138,7 +136,7 @@ func (v *flags) options(cmd *cobra.Command, env *cli.Env, names []string) (o rol
 			return o, cli.Usage(cmd, "--accept %s: want RISK or RISK:SERVICE, where RISK is one of %s", name, strings.Join(rollout.Risks, ", "))
 		}
 	}
-	if o.Only, err = v.offer(env); err != nil {
+	if o.Requested, err = v.requested(env); err != nil {
 		return o, cli.Usage(cmd, "%v", err)
 	}
 	if err := checkScope(cmd, env, &o, names, len(v.answers)); err != nil {
@@ -159,27 +157,21 @@ func (v *flags) options(cmd *cobra.Command, env *cli.Env, names []string) (o rol
 	return o, err
 }
 
-// offer returns the offered step that the flags name, or "".
-func (v *flags) offer(env *cli.Env) (rollout.Action, error) {
-	switch {
-	case v.closeNode && (v.lookups || v.routes || v.prune || v.Close || v.Trial > 0):
-		return "", errors.New("--close-node cannot be combined with --lookups, --routes, --prune, --close or --trial")
-	case v.closeNode:
-		return rollout.CloseNode, nil
-	case v.lookups && (v.routes || v.prune || v.Close || v.Trial > 0):
-		return "", errors.New("--lookups cannot be combined with --routes, --prune, --close or --trial")
-	case v.lookups:
-		return rollout.RestrictLookups, nil
-	case !v.routes && !v.prune:
-		return "", nil
-	case (v.routes && v.prune) || v.Close || v.Trial > 0:
-		return "", errors.New("--routes, --prune, --close and --trial cannot be combined")
-	case v.routes && env.Kube == nil:
-		return "", errors.New("--routes needs a Kubernetes cluster; use kubectl bulkhead")
-	case v.routes:
-		return rollout.Routes, nil
+// requested returns the optional steps that the flags name, apart from --close. Each action has the name of its flag.
+func (v *flags) requested(env *cli.Env) (actions []rollout.Action, _ error) {
+	given := map[rollout.Action]bool{rollout.RestrictLookups: v.lookups, rollout.CloseNode: v.closeNode, rollout.Routes: v.routes, rollout.Prune: v.prune}
+	for _, action := range []rollout.Action{rollout.RestrictLookups, rollout.CloseNode, rollout.Routes, rollout.Prune} {
+		if given[action] {
+			actions = append(actions, action)
+		}
 	}
-	return rollout.Prune, nil
+	switch {
+	case (v.routes || v.prune) && (len(actions) > 1 || v.Close), v.Trial > 0 && len(actions) > 0:
+		return nil, errors.New("--routes, --prune and --trial cannot be combined with each other, or with --lookups, --close-node or --close")
+	case v.routes && env.Kube == nil:
+		return nil, errors.New("--routes needs a Kubernetes cluster; use kubectl bulkhead")
+	}
+	return actions, nil
 }
 
 // checkScope returns a usage error if the flags do not fit the named services.
@@ -238,7 +230,7 @@ func selectScope(ctx context.Context, env *cli.Env, o *rollout.Options, names []
 			env.Warn("service %s: gone, so there is nothing to protect; start it first", e.Display)
 		}
 		if e := m.Services[0]; e.HostNetwork && len(names) == 1 && len(m.Services) == 1 {
-			return fmt.Errorf("service %s: cannot have rules; to restrict what it reaches, protect the others with %s", e.Display, closeNodeFlag)
+			return fmt.Errorf("service %s: cannot have rules; to restrict what it reaches, protect the others with --close-node", e.Display)
 		}
 		selected = append(selected, directory.Names(m.Services)...)
 	}

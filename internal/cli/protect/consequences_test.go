@@ -304,9 +304,9 @@ func TestFirstStepKeepsFollowerEnforced(t *testing.T) {
 	s.apply("", networkPolicy("admin", "podSelector: {matchLabels: {app: admin}}"))
 	s.command("mode shop/db enforce")
 
-	s.protect("", "--yes shop/db", "would also end the enforcement of shop/admin", "run: bulkhead mode shop/admin enforce", "!applied")
+	s.protect("", "--yes shop/db", "would also end the enforcement of shop/admin", "run: bulkhead mode shop/admin enforce", "!Done.")
 	s.command("mode shop/admin enforce")
-	s.protect("", "--yes shop/db", "applied")
+	s.protect("", "--yes shop/db", "Done.")
 	if s.dial(call{"shop/api", "shop/admin", 80}) {
 		t.Error("a call reaches shop/admin, want it blocked")
 	}

@@ -48,7 +48,7 @@ func TestFirstPolicyReplacesSeparateOnes(t *testing.T) {
 			s.command("mode --yes shop/api " + c.mode)
 			s.command("mode --yes shop/db " + c.mode)
 			s.command("allow shop/api shop/db " + c.ports)
-			s.protect("", "--yes", "apply 2 generated policies")
+			s.protect("", "--yes", "Plan: write ")
 			s.protect("", "--yes", finished)
 
 			s.expect(true, apiCall, plannedCall)
@@ -64,7 +64,7 @@ func TestUndoFollowsRulesIntoFirstPolicies(t *testing.T) {
 	s := newShop(t)
 	s.command("allow shop/api shop/db 7000")
 	s.command("allow shop/api shop/db 7001")
-	s.protect("", "--yes", "replaces: Policy shop/api-allowed, Policy shop/db-allowed")
+	s.protect("", "--yes --details", "replaces: Policy shop/api-allowed, Policy shop/db-allowed")
 	s.command("undo 1")
 	s.protect("", "--yes", finished)
 	s.expect(true, apiCall, call{"shop/api", "shop/db", 7001})
@@ -77,7 +77,7 @@ func TestUndoKeepsLearnedCall(t *testing.T) {
 	s := newShop(t)
 	s.apply("enforce", sameNamespace)
 	s.command("allow shop/api shop/db 5432")
-	s.protect("", narrowShared, "applied")
+	s.protect("", narrowShared, "Done.")
 	s.protect("", "--yes", narrowed)
 	s.command("undo 2")
 	s.expect(true, apiCall)
@@ -149,7 +149,7 @@ func TestAnswerBesideNarrowingPrecedesEnforcement(t *testing.T) {
 func TestFirstPolicyIsNotCalledClosedBesideSeparateOne(t *testing.T) {
 	const claim = "closed: ingress of shop/api"
 	s := newShop(t)
-	s.protect("", "--dry-run", claim)
+	s.protect("", "--dry-run --details", claim)
 	s.command("allow 198.51.100.21 shop/api 80")
-	s.protect("", "--dry-run", "!"+claim)
+	s.protect("", "--dry-run --details", "!"+claim)
 }

@@ -19,10 +19,10 @@ func TestClosingWaitsForSilentServers(t *testing.T) {
 	const port, resolver = "published:shop/mail:TCP/465=outside", "shared:shop/dns:UDP/53=configured"
 	for range 3 {
 		s.protect("", "--yes --close", "--answer shared:shop/dns:UDP/53=CHOICE --answer published:shop/mail:TCP/465=CHOICE",
-			"configured:", "outside:", "!default-deny", "!"+finished)
+			"configured:", "outside (any address)", "!close shop", "!"+finished)
 	}
-	s.protect("", "--yes --answer "+port+","+resolver, "closed: egress of")
-	s.protect("", "--yes --close", "default-deny", "!question", finished)
+	s.protect("", "--yes --answer "+port+","+resolver, "may call nothing")
+	s.protect("", "--yes --close", "close shop", "!To answer", finished)
 	s.expect(true, call{"203.0.113.7", "shop/mail", 465}, call{"shop/mail", "shop/dns", 53})
 	s.expect(false, call{"shop/api", "shop/mail", 465}, call{"shop/api", "shop/dns", 53})
 }
@@ -42,10 +42,10 @@ func TestAnswersWithoutEvidenceAfterEnforcement(t *testing.T) {
 				s.protect("", "--yes")
 				s.protect("", "--yes --close", finished)
 
-				s.protect("", "--yes --answer "+tt.question+"="+tt.opens, "applied", finished)
+				s.protect("", "--yes --answer "+tt.question+"="+tt.opens, "Done.", finished)
 				s.expect(true, tt.call, apiCall)
 				s.expect(false, nextVisitor, strangerCall)
-				s.protect("", "--yes --answer "+tt.question+"="+tt.closes, "applied", finished)
+				s.protect("", "--yes --answer "+tt.question+"="+tt.closes, "Done.", finished)
 				s.expect(false, tt.call)
 			})
 		}

@@ -35,7 +35,7 @@ func TestRemedyNamesOnlyTheDeniedClient(t *testing.T) {
 	s.apply("alert", nativePolicy("db", selectsDB+", ingress: ["+fromClients+", {from: [{ipBlock: {cidr: 198.51.100.66/32}}]}]"))
 	s.protect("", "--yes", "would break 203.0.113.7", "bulkhead deny 203.0.113.7 shop/db TCP/5432", "!deny world", notYet)
 	s.command("deny 203.0.113.7 shop/db TCP/5432")
-	s.protect("", "--yes", "!denial", finished)
+	s.protect("", "--yes", "!your decision", finished)
 	s.expect(true, firstVisitor)
 }
 
@@ -43,7 +43,7 @@ func TestDeniedAddressStaysThroughAnswer(t *testing.T) {
 	s := newPublicShop(t, "addresses")
 	s.command("deny 198.51.100.66 shop/db 5432")
 	s.command("deny 192.0.2.0/24 shop/db 5432")
-	s.protect("", answer("outside"), "applied", finished)
+	s.protect("", answer("outside"), "Done.", finished)
 	s.expect(false, firstVisitor, call{"192.0.2.1", "shop/db", 5432})
 	s.expect(true, call{"203.0.113.8", "shop/db", 5432})
 }
@@ -95,14 +95,14 @@ func TestNobodyClosesPortOrNamesRule(t *testing.T) {
 func TestNetworksAsAnswer(t *testing.T) {
 	neighbor := call{"198.51.100.1", "shop/db", 5432}
 	s := newShop(t, firstVisitor, nextVisitor)
-	s.protect("", "", "CIDRs:")
-	s.protect("", answer("198.51.100.66/24"), "without host bits", "!applied")
-	s.protect("", answer("198.51.100.0/24+2001:db8::/32"), "wider: 198.51.100.0/24 → shop/db TCP/5432")
-	s.protect("", "--yes", "!question", "none has excess", finished)
+	s.protect("", "", "a network such as")
+	s.protect("", answer("198.51.100.66/24"), "without host bits", "!Done.")
+	s.protect("", answer("198.51.100.0/24+2001:db8::/32"), "198.51.100.0/24  shop/db TCP/5432")
+	s.protect("", "--yes", "!To answer", noExcess, finished)
 	s.expect(true, firstVisitor, neighbor, apiCall)
 	s.expect(false, nextVisitor, strangerCall)
 
-	s.protect("", answer("203.0.113.0/24"), "applied", finished)
+	s.protect("", answer("203.0.113.0/24"), "Done.", finished)
 	s.expect(true, nextVisitor)
 	s.expect(false, firstVisitor, neighbor)
 }
@@ -123,7 +123,7 @@ func TestUseBetweenRecordsIsNotIdleTime(t *testing.T) {
 	s := newPublicShop(t, "nobody")
 	s.dial(apiCall)
 	s.clock.Add(80)
-	s.protect("", "--prune --idle 3s", "no policy needs a change")
+	s.protect("", "--prune --idle 3s", "No policy needs a change")
 	s.clock.Add(20)
 	s.protect("", "--prune --idle 3s", "unused since")
 }

@@ -40,25 +40,25 @@ func TestTakeOverNamespace(t *testing.T) {
 		t.Run(mode, func(t *testing.T) {
 			s := newShop(t, webCall)
 			s.apply(mode, sameNamespace+chartPolicy)
-			s.protect("", "--yes", "!closed:", sharedQuestion, "NetworkPolicy shop/chart allows")
-			s.protect("", "--yes", "!closed:", "3 of 3", "3 have excess permissions\nto remove the excess, answer the questions above\nnext: bulkhead exposure -n shop\n"+finished)
+			s.protect("", "--yes", "!may call nothing", sharedQuestion, "NetworkPolicy shop/chart allows")
+			s.protect("", "--yes", "!may call nothing", "3 of 3", "shop/api, shop/db, shop/web allow calls that were never made", "see: bulkhead exposure -n shop\n"+finished)
 			s.protect("", "--yes --close", "same-namespace keeps future services open", "!"+finished)
 
 			answers := "--yes --answer wide:shop/db=narrow," + sharedQuestion + "=" + choice
-			s.protect("", answers+" --dry-run", "try narrower policies", "!applied")
-			s.protect("", answers, "try narrower policies", "applied", "!--answer", "!"+finished)
+			s.protect("", answers+" --dry-run", "try narrower policies", "!Done.")
+			s.protect("", answers, "try narrower policies", "Done.", "!--answer", "!"+finished)
 			rare := call{"shop/db", "shop/api", 81}
 			if !s.dial(rare) || !s.dial(shortcut) {
 				t.Fatal("got a denial while the narrower policies were tried, want none")
 			}
-			s.protect("", "--yes", "bulkhead allow shop/db shop/api TCP/81", "bulkhead deny shop/web shop/db TCP/5432", "!applied", "!"+finished)
+			s.protect("", "--yes", "bulkhead allow shop/db shop/api TCP/81", "bulkhead deny shop/web shop/db TCP/5432", "!Done.", "!"+finished)
 			s.command("allow shop/db shop/api TCP/81")
 			s.command("deny shop/web shop/db TCP/5432")
 
-			t.Log(s.protect("", "--yes", "narrow the policies", "3 pairs of services can connect (12 without", "none has excess", finished))
+			t.Log(s.protect("", "--yes --details", "narrow the policies", "3 pairs of services can connect (12 without", noExcess, finished))
 			s.expect(true, webCall, apiCall, rare)
 			s.expect(false, shortcut, strangerCall, nextVisitor, call{"shop/db", "203.0.113.7", 443})
-			s.protect("", "--yes", "!step", "!question", finished)
+			s.protect("", "--yes", "!Plan: ", "!To answer", finished)
 			s.protect("", "--yes --close", finished)
 		})
 	}
@@ -68,17 +68,17 @@ func TestKeepSharedPolicy(t *testing.T) {
 	s := newShop(t)
 	s.apply("enforce", networkPolicy("same-namespace", "podSelector: {}, ingress: [{}], egress: [{}]"))
 	s.protect("", "--yes", "its policies deny nothing", "0 of 2", "!"+finished)
-	s.protect("", "--yes --answer "+sharedQuestion+"=keep", "applied", "none has excess", finished)
-	s.protect("", "--yes", "!question", finished)
+	s.protect("", "--yes --answer "+sharedQuestion+"=keep", "Done.", noExcess, finished)
+	s.protect("", "--yes", "!To answer", finished)
 	s.protect("", "--yes --answer "+sharedQuestion+"=narrow", "try narrower policies")
 }
 
 func TestNarrowingKeepsLaterChange(t *testing.T) {
 	s := newShop(t)
 	s.apply("enforce", sameNamespace)
-	s.protect("", "--yes --answer "+sharedQuestion+"=narrow", "applied")
+	s.protect("", "--yes --answer "+sharedQuestion+"=narrow", "Done.")
 	s.apply("", strings.Replace(sameNamespace, "from: [", "from: [{ipBlock: {cidr: 203.0.113.7/32}}, ", 1))
-	s.protect("", "--yes", "has changed since", "delete the shadows", "!"+finished)
+	s.protect("", "--yes", "has changed since", discarded, "!"+finished)
 	s.expect(true, nextVisitor)
 	s.protect("", "", sharedQuestion)
 }
@@ -86,7 +86,7 @@ func TestNarrowingKeepsLaterChange(t *testing.T) {
 func TestPolicyWithoutIsolationIsNoStage(t *testing.T) {
 	s := newShop(t)
 	s.apply("enforce", nativePolicy("extra", selectsDB+", isolate: false, ingress: [{from: [{ipBlock: {cidr: 203.0.113.7/32}}]}]"))
-	s.protect("", "--yes", "as shadows, which block nothing: shop/db", "0 of 2")
+	s.protect("", "--yes", "write policies that only raise alerts for shop/db", "!enforced")
 
 	modes, err := s.client.Modes(t.Context())
 	s.check(err)
@@ -101,13 +101,13 @@ func TestPolicyWithoutIsolationIsNoStage(t *testing.T) {
 func TestPromotionEnforcesTheShadow(t *testing.T) {
 	s := newShop(t, webCall)
 	s.apply("enforce", nativePolicy("no-mail", "podSelector: {}, egress: [{action: Deny, ports: [{port: 25}]}]"))
-	s.protect("", "--yes", "as shadows")
+	s.protect("", "--yes", "only raise alerts")
 	s.dial(shortcut)
 	s.dial(strangerCall)
 	s.protect("", "--yes", "bulkhead allow shop/web shop/db TCP/5432", "bulkhead deny staging/api shop/db TCP/5432", "1 of 3")
 	s.command("allow shop/web shop/db TCP/5432")
 	s.command("deny staging/api shop/db TCP/5432")
-	s.protect("", "--yes", "3 of 3", "none has excess", finished)
+	s.protect("", "--yes", "3 of 3", noExcess, finished)
 	s.expect(true, apiCall, shortcut)
 	s.expect(false, strangerCall)
 }
@@ -117,7 +117,7 @@ func TestChangeDuringPromptIsKept(t *testing.T) {
 	s.atPrompt = func() {
 		s.apply("", nativePolicy("db", selectsDB+", ingress: [{from: [{ipBlock: {cidr: 203.0.113.7/32}}]}]"))
 	}
-	s.protect("y\n", "", "shop/db was changed after the step was planned", "!applied")
+	s.protect("y\n", "", "shop/db was changed after the plan was made", "!Done.")
 	s.expect(true, nextVisitor)
 }
 
@@ -127,20 +127,20 @@ func TestPruneRefusedAndUnused(t *testing.T) {
 	s.dial(shortcut)
 	s.decideEdge("accept", shortcut)
 	s.protect("", "--yes")
-	s.protect("", "--yes", "none has excess", finished)
-	s.protect("", "--yes --prune", "no policy needs a change")
+	s.protect("", "--yes", noExcess, finished)
+	s.protect("", "--yes --prune", "No policy needs a change")
 
 	s.decideEdge("refuse", shortcut)
-	s.protect("", "--yes", "shop/web → shop/db TCP/5432 was denied in review, but policy still allows it", "; 2 have excess", "!applied")
-	s.protect("", "--yes --prune", "refused", "loses  ingress of shop/db: TCP/5432 from shop/web", "applied", finished)
+	s.protect("", "--yes", "shop/web → shop/db TCP/5432 was denied in review, but policy still allows it", "never made", "!Done.")
+	s.protect("", "--yes --prune", "refused", "loses  ingress of shop/db: TCP/5432 from shop/web", "Done.", finished)
 	s.expect(false, shortcut)
 	s.expect(true, apiCall, webCall)
 
-	s.protect("", "--yes --prune --idle 24h", "no policy needs a change")
+	s.protect("", "--yes --prune --idle 24h", "No policy needs a change")
 	s.clock.Add(2 * 24 * 60 * 60)
 	s.dial(apiCall)
 	s.protect("", "--prune --idle 24h", "--prune --idle 24h0m0s --yes")
-	s.protect("", "--yes --prune --idle 24h", "unused since", "applied", finished)
+	s.protect("", "--yes --prune --idle 24h", "unused since", "Done.", finished)
 	s.expect(false, webCall)
 	s.expect(true, apiCall)
 }
@@ -166,12 +166,12 @@ func BenchmarkAllNamespaces(b *testing.B) {
 				}
 			}
 		}
-		b.Run(fmt.Sprint("protect-first/", n), func(b *testing.B) { protect(b, fmt.Sprintf("apply %d generated", n)) })
+		b.Run(fmt.Sprint("protect-first/", n), func(b *testing.B) { protect(b, fmt.Sprintf("write %d policies", n)) })
 
 		p, err := s.client.Propose(b.Context(), api.ProposalRequest{})
 		s.check(err)
 		s.apply("enforce", p.YAML)
-		b.Run(fmt.Sprint("protect-enforced/", n), func(b *testing.B) { protect(b, "none has excess") })
+		b.Run(fmt.Sprint("protect-enforced/", n), func(b *testing.B) { protect(b, "Still open") })
 		b.Run(fmt.Sprint("exposure/", n), func(b *testing.B) {
 			for b.Loop() {
 				if x, err := s.client.Exposure(b.Context(), api.ExposureRequest{}); err != nil || x.Pairs.Connect != 2*n {
@@ -221,10 +221,11 @@ spec: {podSelector: {matchLabels: {app: %[1]s}}, policyTypes: [Ingress], ingress
 
 func TestClosingIsOfferedOnlyIfItBreaksNoCall(t *testing.T) {
 	s := newShopOfServers(t)
-	s.protect("", "--yes", "cannot close shop: it would break", "rules for both directions: bulkhead protect -n shop --answer wide:shop/", "! --close")
+	s.protect("", "--yes --details", "future services of shop are open", "! --close\n")
+	s.protect("", "--yes --close", "close shop: it would break", "rules for both directions: bulkhead protect -n shop --answer wide:shop/")
 
 	s.protect("", narrowAll, "try narrower policies")
-	s.protect("", "--yes", "narrow the policies", " --close")
+	s.protect("", "--yes --details", "narrow the policies", " --close\n")
 	s.protect("", "--yes --close", "close shop", finished)
 	s.expect(true, webCall, apiCall)
 }
@@ -252,15 +253,15 @@ spec:
   ingress: [{from: [{podSelector: {matchLabels: {app: api}}}]}]`
 	s := newShop(t, webCall, apiCall)
 	s.apply("enforce", onlyIngress)
-	s.protect("", "--yes --details --answer wide:shop/db=keep", "shop/db is restricted in its ingress only")
+	s.protect("", "--yes --details --answer wide:shop/db=keep", "only the calls to shop/db are restricted")
 	s.protect("", "--yes")
 	return s
 }
 
 func TestClosingNamesOpenDirectionOfPresentService(t *testing.T) {
 	s := newShopWithOpenEgress(t)
-	s.protect("", "--close", "close shop", "the egress of shop/db is open now, and will be denied too", "!the ingress of", "!except")
-	s.protect("", "--yes --details --close", "close shop", "!ingress only")
+	s.protect("", "--close", "close shop", "the calls from shop/db are open now, and will be blocked too", "!the calls to", "!except")
+	s.protect("", "--yes --details --close", "close shop", "!only the calls to")
 }
 
 func TestClosingNamesJobThatOnlyItsServerAllows(t *testing.T) {
@@ -279,7 +280,7 @@ spec:
 func TestClosingKeepsAllowedCallThatWasNeverMade(t *testing.T) {
 	s := newShopWithOpenEgress(t)
 	s.command("allow shop/db shop/web TCP/8080 --yes")
-	s.protect("", "--yes --close", "will be denied too, unless", "!allow it again")
+	s.protect("", "--yes --close", "will be blocked too, unless", "!allow it again")
 	s.expect(true, call{"shop/db", "shop/web", 8080})
 	s.expect(false, call{"shop/db", "shop/web", 8081})
 }
@@ -298,5 +299,5 @@ spec:
 	s := newShopWithOpenEgress(t)
 	s.command("allow shop/db shop/web TCP/8080 --yes")
 	s.apply("", deny)
-	s.protect("", "--close", "will be denied too", "!you allowed")
+	s.protect("", "--close", "will be blocked too", "!you allowed")
 }

@@ -58,7 +58,7 @@ func TestEnforcingCommitIsOneLineInEachPolicy(t *testing.T) {
 
 func TestFolderGetsNoCopyOfALivePolicy(t *testing.T) {
 	s, dir := newShop(t), t.TempDir()
-	s.protect("", "--yes", "applied")
+	s.protect("", "--yes", "Done.")
 	s.protect("", "--yes --out "+dir, "&& bulkhead mode shop/db default")
 	if text := s.sync(dir); strings.Count(text, "isolate: false") != 2 || strings.Contains(text, "5432") {
 		t.Errorf("got\n%s\nwant two policies that only carry a mode", text)
@@ -135,7 +135,7 @@ func TestRevertedRuleIsNotWrittenAgain(t *testing.T) {
 		s.Observer.ReviewNow()
 
 		s.sync(dir) // the revert
-		s.protect("", "--yes --out "+dir, "!wrote", added.String(), "1 denial is open")
+		s.protect("", "--yes --out "+dir, "!wrote", added.String(), "1 call needs your decision")
 	}
 }
 
@@ -148,8 +148,8 @@ func TestTakeOverNamesUnusedArguments(t *testing.T) {
 
 func TestNarrowingInFilesPromisesNoShadows(t *testing.T) {
 	s := newWideShop(t)
-	s.protect("", "--dry-run --details", "first tried as shadows")
-	s.protect("", "--dry-run --details --out "+t.TempDir(), "in force as soon as the files are applied", "!shadows")
+	s.protect("", "--dry-run --details", "only raise alerts at first")
+	s.protect("", "--dry-run --details --out "+t.TempDir(), "in force as soon as the files are applied", "!only raise alerts")
 }
 
 func TestActivatingShadowNeedsNoConfirmation(t *testing.T) {

@@ -11,14 +11,14 @@ const (
 	narrowShared = "--yes --answer " + sharedQuestion + "=narrow"
 	narrowDB     = "--yes --answer wide:shop/db=narrow"
 	narrowed     = "narrow the policies"
-	discarded    = "delete the shadows"
+	discarded    = "delete the policies that only raise alerts"
 )
 
 func TestNarrowingAddsNoDeniedCall(t *testing.T) {
 	s := newShop(t, strangerCall, webCall, shortcut)
 	s.apply("enforce", sameNamespace)
 	s.expect(false, strangerCall)
-	s.protect("", narrowShared, "the active policies deny it", "applied")
+	s.protect("", narrowShared, "the active policies deny it", "Done.")
 	s.protect("", "--yes", narrowed, "!gains")
 	s.expect(false, strangerCall)
 	s.expect(true, apiCall, webCall, shortcut)
@@ -29,7 +29,7 @@ func TestNarrowingOverridesNoDeny(t *testing.T) {
 	s.apply("enforce", sameNamespace+
 		nativePolicy("db", selectsDB+", priority: 100, policyTypes: [Ingress]")+
 		nativePolicy("no-web", selectsDB+", ingress: [{action: Deny, from: [{podSelector: {matchLabels: {app: web}}}]}]"))
-	s.protect("", narrowShared, "applied")
+	s.protect("", narrowShared, "Done.")
 	s.protect("", "--yes", narrowed, "!gains")
 	s.expect(false, shortcut)
 	s.expect(true, apiCall)
@@ -46,11 +46,11 @@ func TestNarrowingNeedsNativePeer(t *testing.T) {
 }
 
 func TestOtherAnswerEndsTrial(t *testing.T) {
-	for choice, then := range map[string]string{"keep": "none has excess", "remove": "try narrower policies"} {
+	for choice, then := range map[string]string{"keep": noExcess, "remove": "try narrower policies"} {
 		t.Run(choice, func(t *testing.T) {
 			s := newShop(t)
 			s.apply("enforce", sameNamespace)
-			s.protect("", narrowShared, "applied")
+			s.protect("", narrowShared, "Done.")
 			s.protect("", narrowShared+" --dry-run", narrowed, "!"+discarded)
 
 			answer := "--answer " + sharedQuestion + "=" + choice
@@ -119,7 +119,7 @@ func TestNarrowingWithdrawsTheChoiceToKeep(t *testing.T) {
 	s := newShop(t)
 	s.apply("enforce", chartPolicy)
 	s.protect("", "--yes --answer wide:shop/db=keep", "record your answers")
-	s.protect("", "--yes", "none has excess")
+	s.protect("", "--yes", noExcess)
 	s.protect("", narrowDB, "try narrower policies")
 	s.protect("", "--yes", narrowed)
 
@@ -136,12 +136,12 @@ func TestExcessOfAddressBlocks(t *testing.T) {
     {to: [{ipBlock: {cidr: 192.0.2.0/24}}], ports: [{port: 22}]}]`))
 	s.protect("", "--yes", "allows: shop/db → 198.51.100.0/24 TCP/25.")
 	s.protect("", narrowDB, "try narrower policies")
-	s.protect("", "--yes", narrowed, "; 1 has excess")
+	s.protect("", "--yes", narrowed, "never made")
 	s.expect(true, mail, backup)
 	s.expect(false, call{"shop/db", "198.51.100.26", 25})
 
-	s.protect("", narrowDB, "--prune", "!question")
-	s.protect("", "--yes --answer wide:shop/db=keep", "none has excess", finished)
+	s.protect("", narrowDB, "--prune", "!To answer")
+	s.protect("", "--yes --answer wide:shop/db=keep", noExcess, finished)
 }
 
 func TestNarrowingKeepsDNSName(t *testing.T) {
@@ -163,10 +163,10 @@ func TestNarrowingKeepsDNSName(t *testing.T) {
 func TestNarrowingNamesTheCallThatItBreaks(t *testing.T) {
 	s, late := newShop(t), call{"shop/api", "shop/db", 9187}
 	s.apply("enforce", sameNamespace)
-	s.protect("", narrowShared, "applied")
+	s.protect("", narrowShared, "Done.")
 	s.dial(late)
 
-	const reason = "the step would break shop/api → shop/db TCP/9187"
+	const reason = "the change would break shop/api → shop/db TCP/9187"
 	s.protect("", "--yes -o json", reason, "!needs a decision", "!"+finished)
 	s.expect(true, late)
 	s.accept += ",breaks"
@@ -183,8 +183,8 @@ func TestNarrowingKeepsUnusedAllow(t *testing.T) {
 			s.apply("enforce", sameNamespace+closedEgress)
 			s.command("allow shop/api shop/db " + args)
 
-			s.protect("", narrowShared, "applied")
-			s.protect("", narrowShared, "applied")
+			s.protect("", narrowShared, "Done.")
+			s.protect("", narrowShared, "Done.")
 			s.expect(false, call{"shop/db", "shop/api", 81})
 			s.expect(true, call{"shop/api", "shop/db", port})
 		})

@@ -118,7 +118,7 @@ func TestResponseIsNoProtection(t *testing.T) {
 	if taken, out := s.respond(); !taken {
 		t.Fatal(out)
 	}
-	s.protect("", "--yes shop/db", "a response to an alert enforces it only until", "alerts ack", "!applied", "!"+finished)
+	s.protect("", "--yes shop/db", "a response to an alert enforces it only until", "alerts ack", "!Done.", "!"+finished)
 	if out, err := s.execute("", []string{"mode"}); err != nil || !strings.Contains(out, "response to alert") || strings.Contains(out, "member") {
 		t.Errorf("got %v and:\n%s\nwant the response as the source of the mode", err, out)
 	}

@@ -1,6 +1,7 @@
 package protect
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"slices"
@@ -8,8 +9,9 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/exposure"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/rollout"
-	"github.com/bulkhead-firewall/bulkhead/internal/text/count"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/terminal"
 )
 
@@ -18,99 +20,20 @@ func (r *run) out() terminal.Printer {
 	if !r.env.PrintsText() {
 		return terminal.Printer{W: io.Discard}
 	}
+	r.printed = true
 	return r.env.Stdout()
 }
 
-// paragraph separates two parts of the output.
-func (r *run) paragraph() { r.out().Prose("") }
+// paragraph separates the next part of the output from the one before it, if there is one.
+func (r *run) paragraph() {
+	if r.printed {
+		r.out().Prose("")
+		r.printed = false
+	}
+}
 
 // indent begins the lines that belong to the one above them.
 const indent = "  "
-
-var nextWords = map[rollout.Action]string{
-	rollout.Update:    "add the allowed calls",
-	rollout.Revise:    "revise its policy",
-	rollout.Try:       "try its policy in mode alert",
-	rollout.TryShadow: "try its policy as a shadow",
-	rollout.Enforce:   "enforce",
-	rollout.Promote:   "enforce its policy",
-}
-
-// narrowingWords describes the steps that do not change the stage of a service.
-var narrowingWords = map[rollout.Action]string{
-	rollout.TryNarrow: "try narrower policies as shadows",
-	rollout.Narrow:    "narrow its policies",
-}
-
-func (r *run) printServices() {
-	if !r.env.PrintsText() {
-		return
-	}
-	var rows [][]string
-	for _, s := range r.Report.Services {
-		next := nextWords[s.Next]
-		for _, step := range r.Report.Steps {
-			if next == "" && slices.Contains(step.Services, s.Name) {
-				next = narrowingWords[step.Action]
-			}
-		}
-		switch {
-		case slices.ContainsFunc(s.Blockers, func(b rollout.Blocker) bool { return b.Question != "" }):
-			next = "waiting for an answer"
-		case len(s.Blockers) > 0 || (len(s.Narrowing) > 0 && next == ""):
-			next = "waiting"
-		case next == "":
-			next = "-"
-		}
-		rows = append(rows, []string{r.env.Show(s.Name), s.State(), next})
-	}
-	if len(rows) > maxServiceRows && !r.Opts.Details {
-		r.printFolded(rows)
-	} else {
-		r.env.Table("SERVICE STATE NEXT", rows)
-	}
-	r.printOpenQuestions()
-	r.printBlockers()
-	r.printRestarts()
-}
-
-const (
-	maxServiceRows = 4 // the number of services up to which each has a row of its own
-	maxFoldedNames = 6 // in a row for several services
-	manyServices   = 20
-)
-
-// abridges reports whether there are too many services to name each one in a command.
-func (r *run) abridges() bool { return len(r.Report.Services) > manyServices && !r.Opts.Details }
-
-// printFolded prints one row for the services that stand at the same point. Each of the rows has a service, its state
-// and its next step.
-func (r *run) printFolded(rows [][]string) {
-	var points [][2]string
-	names := map[[2]string][]string{}
-	for _, row := range rows {
-		point := [2]string{row[1], row[2]}
-		if names[point] == nil {
-			points = append(points, point)
-		}
-		names[point] = append(names[point], strings.TrimPrefix(row[0], r.Opts.Namespace+"/"))
-	}
-
-	var folded [][]string
-	abridged := false
-	for _, point := range points {
-		services := fmt.Sprintf("all %d", len(rows))
-		if len(points) > 1 {
-			services = count.List(names[point], maxFoldedNames)
-			abridged = abridged || len(names[point]) > maxFoldedNames
-		}
-		folded = append(folded, []string{point[0], point[1], services})
-	}
-	r.env.Table("STATE NEXT SERVICES", folded)
-	if abridged {
-		r.out().Prose("to list each service, add --details")
-	}
-}
 
 // printCommands prints alternative commands.
 func (r *run) printCommands(commands []string) {
@@ -135,56 +58,110 @@ func (r *run) printEdge(e api.HeldEdge) {
 	}
 }
 
-// printNotes prints the notes that the run calls for, and the reasons to wait.
-func (r *run) printNotes() {
-	r.paragraph()
-	out := r.out()
-	all := cli.Names(r.Report.Notes, func(note string) string { return note }) // without duplicates
-	all = slices.DeleteFunc(all, r.Report.IsIgnored)                           // they are warnings
-	shown := slices.DeleteFunc(slices.Clone(all), r.IsBackground)
-	for _, note := range shown {
-		out.Item("note: ", "%s", r.Report.Marked(note))
+// printConclusion prints the result of a run and what is left, and ends with the command to run next.
+func (r *run) printConclusion() {
+	r.printTotals()
+	r.printOpenQuestions()
+	r.printBlockers()
+	r.printRestarts()
+	r.printDenials()
+	r.printNotes()
+	r.printNext()
+}
+
+func (r *run) printTotals() {
+	all := r.Report.Services
+	if len(all) == 0 && r.Report.Done && len(r.Report.Steps) == 0 {
+		r.out().Prose("No policy needs a change.")
 	}
-	for _, w := range r.Report.Waits {
-		out.Warning("waiting  ", "%s", r.Report.Marked(w.Reason))
+
+	var enforced, waiting int
+	var wide []string // a service that is not enforced blocks nothing, so its excess is no news
+	var rows [][]string
+	for _, s := range all {
+		rows = append(rows, []string{s.Name, s.State()})
+		waiting += min(len(s.Blockers), 1)
+		if s.Protected() {
+			enforced++
+		}
+		if s.Protected() && s.Excess > 0 {
+			wide = append(wide, r.env.Show(s.Name))
+		}
 	}
-	if more := len(all) - len(shown); more > 0 {
-		out.Prose("to see %s, add --details", cli.Plural(more, "more note", "more notes"))
+	totals := fmt.Sprintf("%d of %s enforced", enforced, cli.Plural(len(all), "service is", "services are"))
+	if waiting > 0 {
+		r.out().Prose("%s, and %s waiting.", totals, cli.Plural(waiting, "is", "are"))
+	} else if enforced > 0 {
+		r.out().Prose("%s.", totals)
+	}
+	if len(wide) > 0 {
+		r.out().Prose("The policies of %s allow calls that were never made.", services(wide))
+	}
+
+	if r.Opts.Details && len(all) > 0 {
+		r.paragraph()
+		r.env.Table("SERVICE STATE", rows)
+		if r.printed = true; enforced > 0 && r.Report.Pairs != nil {
+			r.out().Prose("%s", exposure.Summary(*r.Report.Pairs, len(wide) > 0))
+		}
 	}
 }
 
-// printEnd ends the output of a run that takes one kind of step.
-func (r *run) printEnd() {
-	if len(r.Report.Steps) > 0 && len(r.Report.Notes)+len(r.Report.Waits) == 0 && r.Report.Next == "" {
+// printNotes prints the notes that the run calls for, and the reasons to wait.
+func (r *run) printNotes() {
+	shown, more := r.ShownNotes()
+	if len(shown)+len(r.Report.Waits)+more == 0 {
 		return
 	}
-	r.printNotes()
-	if slices.ContainsFunc(r.Report.Steps, func(s *rollout.Step) bool { return s.Action == rollout.TryLookups && s.Taken() }) {
-		r.out().Prose(runRareJobs)
+	r.paragraph()
+	for _, note := range shown {
+		r.out().Item("note: ", "%s", r.Report.Marked(note))
 	}
-	if r.Report.Done && len(r.Report.Steps) == 0 {
-		r.out().Prose("no policy needs a change")
+	for _, w := range r.Report.Waits {
+		r.out().Warning("waiting  ", "%s", r.Report.Marked(w.Reason))
 	}
-	r.printNext()
+	if more > 0 {
+		r.out().Prose("To see %s, add --details.", cli.Plural(more, "more note", "more notes"))
+	}
+	r.paragraph()
+}
+
+// printNext prints the command to run next. Once no step remains, that is not the one in the report, where scripts take
+// the absence of a next command for the end.
+func (r *run) printNext() {
+	has := func(matches func(*rollout.Step) bool) bool { return slices.ContainsFunc(r.Report.Steps, matches) }
+	next := terminal.Verbatim(r.Report.Next)
+	switch {
+	case r.Report.Done && len(r.Report.Services) > 0:
+		see := command.Exposure().Flag("-A")
+		if namespace := cmp.Or(r.Opts.Namespace, r.env.NamespaceFlag()); namespace != "" {
+			see = command.Exposure().In(namespace)
+		}
+		if len(r.open) > 0 {
+			r.out().Prose("Still open: %s. To restrict more, see: %s", enumerate(r.open, "and"), see)
+		} else {
+			r.out().Prose("To check what the services can reach, see: %s", see)
+		}
+	case r.Report.Next == "":
+	case has(func(s *rollout.Step) bool { return s.Tries() && s.Taken() }):
+		r.out().Prose("When your backups and weekly jobs have run, repeat: %s", next)
+	case len(r.Report.Steps) > 0 && !has(func(s *rollout.Step) bool { return s.State != rollout.Planned }):
+		r.out().Prose("Nothing was changed. Next: %s", next)
+	default:
+		r.out().Prose("Next: %s", next)
+	}
 }
 
 // printStopped ends the output of a run that has failed after some of its steps.
 func (r *run) printStopped() {
 	var undo []string
-	for _, step := range slices.Backward(r.Report.Steps) {
+	for _, step := range r.taken {
 		if step.Undo != "" {
-			undo = append(undo, step.Undo)
+			undo = slices.Insert(undo, 0, step.Undo)
 		}
 	}
 	r.printNotes()
-	if len(undo) > 0 {
-		steps := cli.Plural(len(undo), "applied step", "applied steps")
-		r.out().Prose("stopped after %s; to revert: %s", steps, terminal.Verbatim(strings.Join(undo, " && ")))
-	}
-}
-
-func (r *run) printNext() {
-	if r.Report.Next != "" {
-		r.out().Verbatim("next: ", r.Report.Next)
+	if undo = distinct(undo); len(undo) > 0 {
+		r.out().Prose("Stopped after %s. To revert: %s", cli.Plural(len(undo), "change", "changes"), terminal.Verbatim(strings.Join(undo, " && ")))
 	}
 }

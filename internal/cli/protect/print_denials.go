@@ -2,11 +2,14 @@ package protect
 
 import (
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 
-	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/rollout"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/terminal"
 )
 
@@ -19,27 +22,31 @@ func (r *run) printDenials() {
 		}
 	}
 	shown := rollout.FirstDenials(unnamed)
+	if len(unnamed) > 0 {
+		r.paragraph()
+		r.out().Prose("%s your decision:", cli.Plural(len(unnamed), "call needs", "calls need"))
+	}
 	for _, d := range shown {
 		seen := fmt.Sprintf(" (%s, last %s ago)", cli.Plural(int(max(d.Denied, d.Count)), "time", "times"), cli.Age(d.Last))
 		if d.IsLookup() {
 			seen = ""
 		}
-		tone, label := terminal.Loss, "denied  "
-		waiver := flow.Waiver(d.Waiver)
+		tone, label := terminal.Loss, "blocked  "
 		passesNow := r.Facts.Team && d.State == rollout.StateHeld // even if it was denied before the trial
-		if (waiver == flow.ByTemporaryRule || waiver == flow.BySharedAddress) && (d.Denied == 0 || passesNow) {
+		if d.Waiver != "" && (d.Denied == 0 || passesNow) {
 			tone, label = terminal.Warning, "passed  "
 		}
-		r.paragraph()
 		r.out().Toned(tone, label, "%s%s: %s", rollout.EdgeText(r.env.ShowEdge(d.Edge)), seen, d.Reason)
 		r.printCommands(d.Commands)
 	}
 	if more := len(unnamed) - len(shown); more > 0 {
-		r.paragraph()
-		r.out().Prose("to list %d more denials of these clients: %s", more, terminal.Verbatim("bulkhead review"))
+		r.out().Prose("To list %d more calls of these clients: %s", more, terminal.Verbatim("bulkhead review"))
 	}
 	if !r.Facts.Team {
 		r.printAcceptAll(shown)
+	}
+	if len(shown) > 0 {
+		r.paragraph()
 	}
 }
 
@@ -52,7 +59,28 @@ func (r *run) printAcceptAll(shown []rollout.Denial) {
 		}
 	}
 	if len(commands) > 1 {
-		r.paragraph()
-		r.out().Prose("to allow the %d that passed: %s", len(commands), terminal.Verbatim(strings.Join(commands, " && ")))
+		r.out().Prose("To allow the %d that passed: %s", len(commands), terminal.Verbatim(strings.Join(commands, " && ")))
 	}
+}
+
+// printSweeps prints one line for the denials of each sweep, and returns the others.
+func (r *run) printSweeps(all []rollout.Denial) (others []rollout.Denial) {
+	byAlert := map[string][]rollout.Denial{}
+	for _, d := range all {
+		if d.Sweep == "" || d.OfTrial() {
+			others = append(others, d)
+		} else {
+			byAlert[d.Sweep] = append(byAlert[d.Sweep], d)
+		}
+	}
+
+	if len(byAlert) > 0 {
+		r.paragraph()
+	}
+	for _, id := range slices.Sorted(maps.Keys(byAlert)) {
+		denials := byAlert[id]
+		r.out().Warning("sweep   ", "%s tried %s that no policy allows; to cut it off: %s",
+			quote.Text(r.env.Show(denials[0].Client)), cli.Plural(len(denials), "port", "ports"), command.Quarantine(id))
+	}
+	return others
 }

@@ -20,11 +20,11 @@ func TestFortyServicesFitOnTwoScreens(t *testing.T) {
 	s.protect("", "--details", "\n"+services[39]+" ")
 	s.accept = ""
 	for _, run := range []struct{ args, once, ending string }{
-		{"--yes", "too few connections", "\nnext: bulkhead protect -n shop"},
-		{"--accept traffic,start", "apply 40 generated", "\nnext: bulkhead protect -n shop --accept traffic,start --yes"},
-		{"--accept traffic,start --yes", "apply 40 generated", "\nnext: bulkhead protect -n shop --accept traffic,start"},
-		{"--accept traffic,start --yes", "40 of 40 services are enforced", " --close"},
-		{"--close --yes", "close shop", "none has excess permissions\nnext: bulkhead alerts -n shop"},
+		{"--yes", "too few calls", "\nNext: bulkhead protect -n shop"},
+		{"--accept traffic,start", "write 40 policies", "\nNothing was changed. Next: bulkhead protect -n shop --accept traffic,start --yes"},
+		{"--accept traffic,start --yes", "write 40 policies", "repeat: bulkhead protect -n shop --accept traffic,start"},
+		{"--accept traffic,start --yes", "40 of 40 services are enforced", "services that you add later. To restrict more, see: bulkhead exposure -n shop"},
+		{"--close --yes", "close shop", "a pod's node. To restrict more, see: bulkhead exposure -n shop"},
 	} {
 		out, _ := s.run("", strings.Fields("-n shop "+run.args)...)
 		if strings.Count(out, run.once) != 1 || !strings.HasSuffix(out, run.ending+"\n") {
@@ -43,14 +43,14 @@ func TestFortyServicesFitOnTwoScreens(t *testing.T) {
 func TestManyUndecidedCallsAreCounted(t *testing.T) {
 	const maxUndecided = 10
 	s := newShop(t, webCall)
-	s.protect("", "--yes", "apply 3 generated")
+	s.protect("", "--yes", "write 3 policies")
 	for port := range uint16(maxUndecided + 2) {
 		s.dial(call{"shop/db", "shop/api", 81 + 1000*port})
 	}
 
 	for args, want := range map[string]int{"--yes": maxUndecided, "--yes --details": maxUndecided + 2} {
 		out, _ := s.run("", strings.Fields("-n shop "+args)...)
-		counted := strings.Contains(out, "to list 2 more calls that need a decision, add --details")
+		counted := strings.Contains(out, "To list 2 more calls that need a decision, add --details")
 		if got := strings.Count(out, "waiting  shop/api, shop/db: shop/db → shop/api"); got != want || counted != (want == maxUndecided) {
 			t.Errorf("protect %s: got %d calls, want %d and a count of the others:\n%s", args, got, want, out)
 		}

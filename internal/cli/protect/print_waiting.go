@@ -24,12 +24,9 @@ type waitGroup struct {
 // maxUndecided limits the calls without a decision that a run lists without --details.
 const maxUndecided = 10
 
-// serviceReason is one reason why one service waits.
-type serviceReason struct{ service, reason string }
-
-// printBlockers prints each reason once, with the services that wait for it. A later call prints only new ones.
+// printBlockers prints each reason once, with the services that wait for it.
 func (r *run) printBlockers() {
-	all, calls := r.newWaitGroups(), 0
+	all, calls := r.waitGroups(), 0
 	if !r.Opts.Details {
 		all = slices.DeleteFunc(all, func(g *waitGroup) bool {
 			if g.undecided {
@@ -52,7 +49,7 @@ func (r *run) printBlockers() {
 	}
 	if calls > maxUndecided {
 		r.paragraph()
-		r.out().Prose("to list %s, add --details", cli.Plural(calls-maxUndecided, "more call that needs a decision", "more calls that need a decision"))
+		r.out().Prose("To list %s, add --details.", cli.Plural(calls-maxUndecided, "more call that needs a decision", "more calls that need a decision"))
 	}
 }
 
@@ -101,15 +98,11 @@ func (r *run) isPrinted(question string) bool {
 	return r.terminal == nil && slices.ContainsFunc(r.Report.Questions, func(q api.Question) bool { return q.ID == question && q.Open() })
 }
 
-// newWaitGroups groups the blockers that no earlier call has returned.
-func (r *run) newWaitGroups() (groups []*waitGroup) {
-	earlier := r.reported
-	r.reported = map[serviceReason]bool{}
+// waitGroups groups the blockers by their reason.
+func (r *run) waitGroups() (groups []*waitGroup) {
 	for _, s := range r.Report.Services {
 		for _, b := range s.Waits() {
-			key := serviceReason{s.Name, b.Reason}
-			r.reported[key] = true
-			if earlier[key] || r.isPrinted(b.Question) {
+			if r.isPrinted(b.Question) {
 				continue
 			}
 

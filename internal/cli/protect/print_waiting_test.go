@@ -34,13 +34,12 @@ func TestSharedReasons(t *testing.T) {
 		report.Restarts = nil
 		r := &run{env: env, Run: &rollout.Run{Opts: o, Facts: facts, Report: report}}
 		r.planRestarts(t.Context())
-		r.printServices()
 		r.Conclude()
 		r.printConclusion()
 
 		for text, want := range map[string]int{
 			"no start": 1, "no job": 1, "run: create ": 3, "rollout restart": restarts,
-			"first wait for a rollout of the services above, or restart them\nnext: bulkhead protect -n shop\n": 1,
+			"\nNext: bulkhead protect -n shop\n": 1,
 		} {
 			if got := strings.Count(out.String(), text); got != want {
 				t.Errorf("got %q %d times, want %d:\n%s", text, got, want, &out)

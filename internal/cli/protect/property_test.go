@@ -220,11 +220,10 @@ func (s *story) isShown(x permission, out string) bool {
 		if _, isService := s.addrs[end]; isService {
 			return "every pod"
 		}
-		return "every outside address"
+		return "outside"
 	}
-	rule := "wider: " + class(x.client) + " → " + x.server + " "
 	if x.dir == policy.Egress {
-		rule = "wider: " + x.client + " → " + class(x.server) + " "
+		return listsCall(out, x.client, class(x.server), x.port)
 	}
-	return regexp.MustCompile(regexp.QuoteMeta(rule) + fmt.Sprintf(`(on all ports|[^.]*TCP/%d\b)`, x.port)).MatchString(out)
+	return listsCall(out, class(x.client), x.server, x.port)
 }

@@ -75,13 +75,13 @@ func TestOwnedPolicyIsPrunedSeparately(t *testing.T) {
 func TestEmptiedPolicyIsOfferedForRemoval(t *testing.T) {
 	s := newShop(t)
 	s.apply("enforce", sameNamespace)
-	s.protect("", narrowShared, "applied")
+	s.protect("", narrowShared, "Done.")
 	s.protect("", "--yes", narrowed)
-	s.protect("", "--yes --prune", "no policy needs a change") // it alone isolates future pods
+	s.protect("", "--yes --prune", "No policy needs a change") // it alone isolates future pods
 
 	s.apply("", networkPolicy("deny-all", "podSelector: {}, policyTypes: [Ingress, Egress]"))
 	s.protect("", "--yes", "some policies have no effect")
-	s.protect("", "--yes --prune", "same-namespace, which has no effect", "!deny-all", "!gains", "applied", finished)
+	s.protect("", "--yes --prune", "same-namespace, which has no effect", "!deny-all", "!gains", "Done.", finished)
 	s.expect(true, apiCall)
 	s.expect(false, strangerCall)
 }
@@ -96,7 +96,7 @@ func TestDowntimeIsNotIdleTime(t *testing.T) {
 
 	s.clock.Add(3 * day)
 	s.open("shop/api", "shop/db")
-	s.protect("", "--prune --idle 48h", "no policy needs a change")
+	s.protect("", "--prune --idle 48h", "No policy needs a change")
 	s.clock.Add(day + 1)
 	s.protect("", "--prune --idle 48h", "unused since")
 }

@@ -49,44 +49,52 @@ func (s *scene) protect(input, args string, want ...string) string {
 	return out
 }
 
-const finished = "error: <nil>"
+const (
+	finished = "error: <nil>"
+	noExcess = "!never made"
+)
 
 func TestStepsNameClosedDirections(t *testing.T) {
 	s := newShop(t)
-	s.protect("", "--yes", "closed: egress of shop/db.", "closed: ingress of shop/api.", "!question", "!observed:")
-	s.protect("", "--yes", "enforce the policies", "closed: egress of shop/db.", "closed: ingress of shop/api.", finished)
+	s.protect("", "--yes", "shop/api  shop/db TCP/5432\n", "shop/db may call nothing.", "!To answer", "!observed:")
+	s.protect("", "--yes --details", "enforce the policies", "closed: egress of shop/db.", "closed: ingress of shop/api.", finished)
 }
 
-func TestEqualReasonsAreGrouped(t *testing.T) {
-	var calls []call
-	for i := range 50 {
-		calls = append(calls, call{fmt.Sprint("shop/job-", i), "shop/db", 5432})
+// listsCall reports whether the table of a plan has a call.
+func listsCall(out, client, server string, port uint16) bool {
+	row := fmt.Sprintf(`(?m)^%s  +(.*; )?%s (on all ports|[^;\n]*TCP/%d\b)`, regexp.QuoteMeta(client), regexp.QuoteMeta(server), port)
+	return regexp.MustCompile(row).MatchString(out)
+}
+
+func TestLargePlanHidesOnlyObservedCalls(t *testing.T) {
+	calls := []call{firstVisitor}
+	for i := range 61 {
+		calls = append(calls, call{fmt.Sprintf("shop/job-%c%c", 'a'+i/26, 'a'+i%26), "shop/db", 5432})
 	}
 	s := newShop(t, calls...)
-	if out := s.protect("", "", "shop/job-8, shop/job-9. No client was seen", "!question"); strings.Count(out, "closed:") != 2 {
-		t.Errorf("want one line for each direction:\n%s", out)
-	}
-	s.protect("", "--details", "closed: ingress of shop/job-49 (watched", "observed: shop/job-49 → shop/db TCP/5432")
-	s.protect("d\nn\n", "", "closed: ingress of shop/job-49 (watched", "!applied")
+	const answer = "--answer " + published + "=outside"
+	s.protect("", answer, "outside  shop/db TCP/5432", "124 rules for calls that were seen", "!job-ab")
+	s.protect("", answer+" --details", "closed: ingress of shop/job-ab (watched", "observed: shop/job-ab → shop/db TCP/5432")
+	s.protect("d\nn\n", answer, "observed: shop/job-ab → shop/db TCP/5432", "!Done.")
 }
 
 func TestPublishedPort(t *testing.T) {
 	for choice, allowed := range map[string][]call{"addresses": {firstVisitor}, "outside": {firstVisitor, nextVisitor}, "nobody": nil} {
 		t.Run(choice, func(t *testing.T) {
 			s := newShop(t, firstVisitor)
-			s.protect("", "--yes", "question  Who may call TCP/5432 of shop/db", "198.51.100.66")
+			s.protect("", "--yes", "Who may call", "shop/db TCP/5432 (called by 198.51.100.66)")
 			out := s.protect("", "--yes", "1 of 2 services are enforced", "!"+finished)
-			answer := regexp.MustCompile(`(?s)\n  ` + choice + `: .*to answer: .*--answer (\S+=)CHOICE`).FindStringSubmatch(out)
+			answer := regexp.MustCompile(`(?s)Answer [^\n]*` + choice + `.*To answer: .*--answer (\S+=)CHOICE`).FindStringSubmatch(out)
 			if answer == nil {
 				t.Fatalf("no command for the choice:\n%s", out)
 			}
 			answer[1] += choice
-			s.protect("", "--answer "+answer[1], "!applied", "next: bulkhead protect -n shop --accept traffic,start --answer")
-			out = s.protect("", "--yes --answer "+answer[1], "applied", "!question", "!--answer")
-			if listed := strings.Contains(out, "wider: every outside address → shop/db TCP/5432"); listed != (choice == "outside") {
+			s.protect("", "--answer "+answer[1], "!Done.", "Next: bulkhead protect -n shop --accept traffic,start --answer")
+			out = s.protect("", "--yes --answer "+answer[1], "Done.", "!To answer", "!--answer")
+			if listed := listsCall(out, "outside", "shop/db", 5432); listed != (choice == "outside") {
 				t.Errorf("the wider rule is listed: %v\n%s", listed, out)
 			}
-			s.protect("", "--yes", "2 of 2 services are enforced", "!question", finished)
+			s.protect("", "--yes", "2 of 2 services are enforced", "!To answer", finished)
 			s.expect(true, append(allowed, apiCall)...)
 			s.expect(false, slices.DeleteFunc([]call{firstVisitor, nextVisitor, strangerCall}, func(c call) bool { return slices.Contains(allowed, c) })...)
 		})
@@ -95,30 +103,30 @@ func TestPublishedPort(t *testing.T) {
 
 func TestQuestionOnTerminal(t *testing.T) {
 	s := newShop(t, firstVisitor)
-	s.protect("\nn\n", "", "addresses, outside, nobody, or Enter", "needs an answer")
-	s.protect("everyone\noutside\ny\n", "", "apply 2 generated policies", "applied")
-	s.protect("y\nn\n", "", "!question", "2 of 2 services are enforced")
+	s.protect("\nn\n", "", "Type outside (any address), nobody, addresses", "needs an answer")
+	s.protect("everyone\noutside\ny\n", "", "press Enter to decide later", "Write 2 policies", "Done.")
+	s.protect("y\n", "", "!Who may call", "2 of 2 services are enforced")
 	s.expect(true, nextVisitor)
 }
 
 func TestBadAnswers(t *testing.T) {
 	s := newShop(t, firstVisitor)
-	s.protect("", "--yes --answer "+published+"=all", "want one of addresses, outside, nobody", "!applied")
-	s.protect("", "--yes --answer outside", "want QUESTION=CHOICE", "!applied")
-	s.protect("", "--answer published:shop/db:TCP/sql=outside", "TCP/sql has no effect", "waiting for an answer")
+	s.protect("", "--yes --answer "+published+"=all", "want one of addresses, outside, nobody", "!Done.")
+	s.protect("", "--yes --answer outside", "want QUESTION=CHOICE", "!Done.")
+	s.protect("", "--answer published:shop/db:TCP/sql=outside", "TCP/sql has no effect", "1 is waiting")
 }
 
 // TestAnswerIsChanged also covers a question that blocks nothing and is answered after enforcement.
 func TestAnswerIsChanged(t *testing.T) {
 	const shared = "shared:shop/db:TCP/5432"
 	s := newShop(t, firstVisitor, call{"a/x", "shop/db", 5432}, call{"b/x", "shop/db", 5432})
-	s.protect("", "--yes --answer "+published+"=addresses", "to answer:", shared+"=CHOICE", "apply 2 generated policies")
+	s.protect("", "--yes --answer "+published+"=addresses", "To answer:", shared+"=CHOICE", "write 2 policies")
 	s.protect("", "--yes", finished)
 	s.expect(false, strangerCall, nextVisitor)
 
-	s.protect("", "--yes --answer "+shared+"=cluster", "revise the policies of shop/db", "wider: every pod → shop/db TCP/5432", finished)
+	s.protect("", "--yes --answer "+shared+"=cluster", "revise the policies of shop/db", "\nevery pod ", finished)
 	s.expect(true, strangerCall, firstVisitor)
-	s.protect("", "--yes --answer "+shared+"=cluster", "!step", "!question", finished)
+	s.protect("", "--yes --answer "+shared+"=cluster", "!Plan: ", "!To answer", finished)
 	s.protect("", "--yes --answer "+shared+"=observed", "removed: every pod → shop/db TCP/5432", finished)
 	s.protect("", "--yes --answer "+published+"=nobody", "removed: 198.51.100.66/32 → shop/db TCP/5432", finished)
 	s.expect(false, strangerCall, firstVisitor)
@@ -150,19 +158,19 @@ func newWideShop(t *testing.T) *scene {
 
 func TestNarrow(t *testing.T) {
 	s := newWideShop(t)
-	s.protect("", "--yes --answer wide:shop/db=narrow", "Who may call TCP/5432", "!step", "!"+finished)
-	s.protect("narrow\nnobody\ny\nn\n", "", "removed: every pod → shop/db TCP/9187", "as shadows", "applied")
+	s.protect("", "--yes --answer wide:shop/db=narrow", "shop/db TCP/5432 (called by", "!Plan: ", "!"+finished)
+	s.protect("narrow\nnobody\ny\n", "", "removed: every pod → shop/db TCP/9187", "only raise alerts", "Done.")
 	s.expect(true, strangerCall)
-	s.protect("", "--yes", "narrow the policies of shop/db", "; 1 has excess", finished)
+	s.protect("", "--yes", "narrow the policies of shop/db", "The policies of shop/db allow calls that were never made", finished)
 	s.expect(true, apiCall, call{"192.0.2.5", "shop/db", 22}, call{"192.0.2.9", "shop/db", 9187})
 	s.expect(false, strangerCall, firstVisitor, call{"staging/api", "shop/db", 9187})
-	s.protect("", "--yes", "!question", "!step", finished)
+	s.protect("", "--yes", "!To answer", "!Plan: ", finished)
 }
 
 func TestKeep(t *testing.T) {
 	s := newWideShop(t)
-	s.protect("", "--yes --answer wide:shop/db=keep", "applied", "!removed")
-	s.protect("", "--yes", "!question", "!step", finished)
+	s.protect("", "--yes --answer wide:shop/db=keep", "Done.", "!removed")
+	s.protect("", "--yes", "!To answer", "!Plan: ", finished)
 	s.expect(true, strangerCall, nextVisitor)
 }
 
@@ -177,8 +185,8 @@ func TestAnswersInFiles(t *testing.T) {
 	dir := t.TempDir()
 	file := filepath.Join(dir, "shop-db.yaml")
 	s := newShop(t, firstVisitor)
-	s.protect("", "--yes --out "+dir+" --answer "+published+"=outside", "wider: every outside address", "wrote")
-	s.protect("", "--yes --out "+dir, "!question", "unchanged  "+file)
+	s.protect("", "--yes --out "+dir+" --answer "+published+"=outside", "\noutside ", "wrote")
+	s.protect("", "--yes --out "+dir, "!To answer", "unchanged  "+file)
 	s.apply("alert", read(file))
 	s.expect(true, nextVisitor)
 

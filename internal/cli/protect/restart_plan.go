@@ -68,14 +68,14 @@ func stopsAllPods(d *appsv1.Deployment) bool {
 	return unavailable >= replicas
 }
 
-// maxRestarts limits the restarts of one command in abridged output.
-const maxRestarts = 5
+// Above manyRestarts, a command has only the first maxRestarts without --details.
+const manyRestarts, maxRestarts = 20, 5
 
 // printRestarts prints one command for the restarts without downtime, and one for the others.
 func (r *run) printRestarts() {
 	if len(r.Report.Restarts) > 0 {
 		r.paragraph()
-		r.out().Prose("the next rollout shows these starts, so you can wait for it; %s", rollout.RestartCost)
+		r.out().Prose("Wait for the next deployment, or restart them, but %s.", rollout.RestartCost)
 	}
 	for _, downtime := range []bool{false, true} {
 		var services, commands []string
@@ -93,13 +93,13 @@ func (r *run) printRestarts() {
 			effect = "with downtime"
 		}
 		n := len(services)
-		if r.abridges() {
+		if n > manyRestarts && !r.Opts.Details {
 			n = min(n, maxRestarts)
 		}
 		r.out().Item("restart  ", "%s: %s", effect, rollout.List(r.env.ShowAll(services[:n])))
 		r.printCommands([]string{strings.Join(commands[:n], " && ")})
 		if n < len(services) {
-			r.out().Item(indent, "for a command that restarts all %d, add --details", len(services))
+			r.out().Item(indent, "For a command that restarts all %d, add --details.", len(services))
 		}
 	}
 }

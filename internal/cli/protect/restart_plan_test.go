@@ -63,11 +63,10 @@ func TestRestartsArePrintedTogether(t *testing.T) {
 	r.planRestarts(t.Context())
 	r.printBlockers()
 	r.printRestarts()
-	const want = `
-waiting  default/a, default/b, default/c: its start was not seen
+	const want = `waiting  default/a, default/b, default/c: its start was not seen
   to accept the risk: bulkhead protect -A --accept start
 
-the next rollout shows these starts, so you can wait for it; a restart ends open connections, and data outside volumes can be lost
+Wait for the next deployment, or restart them, but a restart ends open connections, and data outside volumes can be lost.
 restart  with downtime: default/a, default/b, default/c
   run: docker restart a-1 && docker restart b-1 && docker restart c-1
 `

@@ -7,7 +7,7 @@ import (
 
 func TestLostFileOfAModeGetsNoDuplicate(t *testing.T) {
 	s := newShop(t)
-	s.protect("", "--yes", "applied")
+	s.protect("", "--yes", "Done.")
 	first, second := t.TempDir(), t.TempDir()
 	s.protect("", "--yes --out "+first, "wrote")
 	want := s.sync(first)

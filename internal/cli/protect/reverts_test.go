@@ -73,7 +73,7 @@ func TestRefusalInFilesWaitsForThem(t *testing.T) {
 
 		s.apply("", original) // the revert
 		s.wantState("", apiCall)
-		s.protect("", "--yes --prune", "no policy needs a change")
+		s.protect("", "--yes --prune", "No policy needs a change")
 		s.expect(true, apiCall)
 	}
 }

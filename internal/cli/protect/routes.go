@@ -51,7 +51,7 @@ func (r *run) routeCalls(ctx context.Context) (calls []routeCall, notes []string
 }
 
 // planRoutes returns the step that adds the rules that the routes lack, at both ends.
-func (r *run) planRoutes(ctx context.Context, _ *rollout.Facts) (plan rollout.Plan, summary string, err error) {
+func (r *run) planRoutes(ctx context.Context) (plan rollout.Plan, summary string, err error) {
 	calls, notes, err := r.routeCalls(ctx)
 	if err != nil {
 		return plan, "", err

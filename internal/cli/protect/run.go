@@ -1,7 +1,7 @@
 // Package protect implements "bulkhead protect", which takes services from learning to enforcement.
 //
-// Package rollout plans the steps. This package makes the requests, asks the user (ask.go), prints (print.go), and
-// takes each step, by applying it (take.go) or by writing it to files (files.go).
+// Package rollout plans the steps. This package makes the requests, asks the user (ask.go, questions.go), prints (print.go),
+// and takes the steps, by applying them (take.go) or by writing them to files (files.go).
 package protect
 
 import (
@@ -17,7 +17,6 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/model/rollout"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/proposal"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
-	"github.com/bulkhead-firewall/bulkhead/internal/text/terminal"
 )
 
 // run is the state of one call of [Run].
@@ -25,17 +24,20 @@ type run struct {
 	*rollout.Run
 	env      *cli.Env
 	client   *api.Client
-	terminal *bufio.Reader // reads the user's replies; nil if the user cannot be asked
-	changed  bool          // a step was applied after the last measurement
-	closable bool          // --close would take a step, which the user was not asked about
+	terminal *bufio.Reader   // reads the user's replies; nil if the user cannot be asked
+	changed  bool            // a step was applied after the last measurement
+	taken    []*rollout.Step // in the order in which they were applied
 
 	staleFolder bool // applying the output directory would revert changes of the active policies
 
-	followUps []api.Question         // printed with the open questions
-	reported  map[serviceReason]bool // the blockers that were printed
+	followUps   []api.Question // printed with the open questions
+	explained   []api.Choice   // so far
+	lastChoices string         // those of the latest question
+	open        []string       // see [rollout.Run.NoteOpen]
+	printed     bool           // the current paragraph has text
 }
 
-// Run shows the stages of the selected services and takes their next steps. It prints the report and returns it. A run
+// Run takes the next steps of the selected services. It prints the report and returns it. A run
 // that stops midway does so too, with its error.
 func Run(ctx context.Context, env *cli.Env, o rollout.Options) (*rollout.Report, error) {
 	r := &run{env: env, client: env.Client()}
@@ -45,14 +47,14 @@ func Run(ctx context.Context, env *cli.Env, o rollout.Options) (*rollout.Report,
 	}
 	if env.Interactive && !o.Yes && !o.DryRun && r.env.PrintsText() {
 		r.terminal = bufio.NewReader(env.In)
-		r.Ask = r.askChoice
+		r.Ask, r.Opts.Attended = r.askQuestions, true
 	}
 
 	do, conclusion := r.takeAll, r.printConclusion
 	if o.Trial > 0 {
-		do, conclusion = r.startTrial, r.printEnd
-	} else if o.Only != "" {
-		do, conclusion = r.takeOnly, r.printEnd
+		do = r.startTrial
+	} else if len(o.Requested) > 0 && !o.Close {
+		do = r.takeOnly
 	}
 	err := do(ctx)
 	if err != nil {
@@ -84,7 +86,7 @@ func (r *run) warnOfIgnored() {
 	}
 }
 
-// takeAll is a run that takes the next step of every service, and then offers the optional ones.
+// takeAll is a run that takes the next step of every service, and then the optional ones that the flags request.
 func (r *run) takeAll(ctx context.Context) error {
 	if err := r.review(ctx); err != nil {
 		return err
@@ -108,6 +110,7 @@ func (r *run) takeAll(ctx context.Context) error {
 		return err
 	}
 	r.NoteExposure(ctx)
+	r.open = r.NoteOpen()
 	if err := r.checkAnswers(ctx); err != nil {
 		return err
 	}
@@ -138,7 +141,7 @@ func (r *run) review(ctx context.Context) error {
 	return r.refresh(ctx)
 }
 
-// takeNext plans the steps of the assessed services, prints their stages, and takes the steps.
+// takeNext plans the steps of the assessed services, and takes them.
 func (r *run) takeNext(ctx context.Context) error {
 	if err := r.Plan(ctx); err != nil {
 		return err
@@ -148,33 +151,16 @@ func (r *run) takeNext(ctx context.Context) error {
 		r.followUps = r.FollowUps(ctx)
 	}
 
-	r.printServices()
-	r.printDenials()
-	return r.takeSteps(ctx)
-}
-
-// takeSteps takes the planned steps, and then offers the optional ones.
-func (r *run) takeSteps(ctx context.Context) error {
-	for _, step := range r.Report.Steps {
-		if err := r.take(ctx, step, true); err != nil {
-			return err
-		}
+	if err := r.take(ctx, r.Report.Steps); err != nil {
+		return err
 	}
 	if err := r.remeasure(ctx); err != nil {
 		return err
 	}
-	if err := r.makeOffers(ctx); err != nil {
+	if err := r.noteOutdated(ctx); err != nil {
 		return err
 	}
-	for _, name := range r.KeptOpenBy() {
-		note := terminal.Textf("%s keeps future services open too; closing the %s does not change that", name, r.Facts.Words.Namespace())
-		if r.Opts.Close { // it is why the run is not done
-			r.Report.Notef("%s", note)
-		} else {
-			r.Report.Remark(nil, note)
-		}
-	}
-	return r.offerClosing(ctx)
+	return r.takeRequested(ctx)
 }
 
 var errEmergency = cli.Refused("the emergency switch is on, so nothing is enforced; lift it first: bulkhead mode --lift")

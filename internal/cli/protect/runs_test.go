@@ -34,7 +34,7 @@ func newShopWithRuns(t *testing.T) *scene {
 func TestRunsByNameNeedAnAnswer(t *testing.T) {
 	s := newShopWithRuns(t)
 	s.protect("", "--yes", runsQuestion, runsLabel, "!"+finished)
-	s.protect("", "--yes --answer "+runsQuestion+"=label", "applied")
+	s.protect("", "--yes --answer "+runsQuestion+"=label", "Done.")
 	s.protect("", "--yes", "ended runs", "2 of 2 services are enforced", finished)
 
 	s.expect(true, apiCall, s.startRun("shop/job-test", identity.Labels{identity.ServiceNameLabel: "job-test"}))

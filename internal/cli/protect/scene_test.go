@@ -239,8 +239,13 @@ func (s *scene) command(line string) {
 
 func (s *scene) execute(input string, args []string) (string, error) {
 	var out bytes.Buffer
-	env := cli.NewEnv(keyboard{strings.NewReader(input), s.atPrompt}, &out, &out)
-	env.Interactive = input != ""
+	err := s.executeWith(keyboard{strings.NewReader(input), s.atPrompt}, input != "", &out, args)
+	return out.String(), err
+}
+
+func (s *scene) executeWith(in io.Reader, onTerminal bool, out io.Writer, args []string) error {
+	env := cli.NewEnv(in, out, out)
+	env.Interactive = onTerminal
 	root := &cobra.Command{Use: "bulkhead", SilenceErrors: true, SilenceUsage: true}
 	root.PersistentPreRunE = func(cmd *cobra.Command, _ []string) error { return env.CheckGlobals(cmd) }
 	env.GlobalFlags(root)
@@ -251,6 +256,5 @@ func (s *scene) execute(input string, args []string) (string, error) {
 	root.AddCommand(policies, trafficcmd.Review(env))
 	cli.Namespaced(root, "protect")
 	root.SetArgs(append([]string{"--socket", s.socket}, args...))
-	err := root.ExecuteContext(s.t.Context())
-	return out.String(), err
+	return root.ExecuteContext(s.t.Context())
 }

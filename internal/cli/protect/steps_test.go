@@ -35,7 +35,7 @@ func TestGeneratedRuleOpensNoDeniedCall(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			s := newShop(t, shortcut, firstVisitor)
 			s.apply("enforce", tt.before)
-			out := s.protect("", "--yes --answer "+published+"=addresses", "as shadows")
+			out := s.protect("", "--yes --answer "+published+"=addresses", "only raise alerts")
 			s.apply("", tt.between)
 			out += s.protect("", "--yes", "enforce the policies", "!from shop/web")
 			if want := "shop/web → shop/db TCP/5432 gets no rule"; !strings.Contains(out, want) {
@@ -50,7 +50,7 @@ func TestGeneratedRuleOpensNoDeniedCall(t *testing.T) {
 func TestStepPrintsItsGains(t *testing.T) {
 	s := newShop(t, firstVisitor)
 	s.apply("enforce", networkPolicy("only-api", "podSelector: {}, "+fromAPI))
-	s.protect("", "--yes --answer "+published+"=outside", "as shadows", "!gains")
+	s.protect("", "--yes --answer "+published+"=outside", "only raise alerts", "!gains")
 	s.protect("", "", "gains  ingress of shop/db: TCP/5432 from ", "!loses")
 
 	report, _ := s.report("--yes")
@@ -78,8 +78,8 @@ func TestIndependentTrials(t *testing.T) {
 	s.protect("", narrowDB, "try narrower policies")
 	s.dial(strangerCall) // it needs a decision, which holds back only db
 
-	s.protect("", "--yes --answer wide:shop/api=narrow", "try narrower policies", "shop/api", "applied")
-	s.protect("", "--yes", "narrow the policies of shop/api\n", "bulkhead allow staging/api shop/db", notYet)
+	s.protect("", "--yes --answer wide:shop/api=narrow", "try narrower policies", "shop/api", "Done.")
+	s.protect("", "--yes", "narrow the policies of shop/api.\n", "bulkhead allow staging/api shop/db", notYet)
 	s.expect(false, call{"shop/web", "shop/api", 81})
 	s.expect(true, strangerCall, webCall)
 }
@@ -92,10 +92,10 @@ func TestAnswerWithoutEffect(t *testing.T) {
 	s.protect("", "--yes --prune --answer "+published+"=nobody", "has no effect with --prune", finished)
 
 	s.apply("", nativePolicy("no-visitors", selectsDB+", ingress: [{action: Deny, from: [{network: world}]}]"))
-	s.protect("", "--yes --answer "+published+"=outside", "no-visitors", "denies it", "!applied;", notYet)
+	s.protect("", "--yes --answer "+published+"=outside", "no-visitors", "denies it", "!Done.", notYet)
 
 	s.apply("", nativePolicy("no-visitors", "podSelector: {}, ingress: [{}]"))
-	s.protect("", "--yes --answer "+published+"=nobody", "changes no verdict", "waits until Policy shop/no-visitors is narrowed", "!applied", notYet)
+	s.protect("", "--yes --answer "+published+"=nobody", "affects no call", "waits until Policy shop/no-visitors is narrowed", "!Done.", notYet)
 }
 
 func TestLabelOfAnyNamespaceIsWide(t *testing.T) {
@@ -106,7 +106,7 @@ func TestLabelOfAnyNamespaceIsWide(t *testing.T) {
 		"ingress: [{from: [{namespaceSelector: {}, podSelector: {matchLabels: {app: gateway}}}], ports: [{port: 80}]}]"))
 	s.protect("", "--yes", "pods with app=gateway of any namespace")
 	s.protect("", narrowDB, "try narrower policies")
-	s.protect("", "--yes", narrowed, "none has excess", finished)
+	s.protect("", "--yes", narrowed, noExcess, finished)
 
 	s.start("tenant/gateway")
 	s.expect(true, gateway)
@@ -146,14 +146,14 @@ func (s *scene) setSwitch() {
 func TestEmergencySwitchStopsTheRollout(t *testing.T) {
 	s := newShop(t)
 	s.atPrompt = s.setSwitch
-	s.protect("y\n", "", "the emergency switch is on", "!applied")
+	s.protect("y\n", "", "the emergency switch is on", "!Done.")
 
 	s.accept = ""
-	s.protect("", "--yes --close", "the emergency switch is on", "!step")
+	s.protect("", "--yes --close", "the emergency switch is on", "!Plan: ")
 
 	// These only edit policies.
 	s.protect("", "--yes --prune", "warning: the emergency switch is on", finished)
-	s.protect("", "--yes --trial 5m shop/api", "warning: the emergency switch is on", "applied", finished)
+	s.protect("", "--yes --trial 5m shop/api", "warning: the emergency switch is on", "Done.", finished)
 }
 
 func TestTrialCallsAreListedFirstAndInFull(t *testing.T) {
@@ -164,14 +164,14 @@ func TestTrialCallsAreListedFirstAndInFull(t *testing.T) {
 		s.dial(call{"shop/api", fmt.Sprint("203.0.113.", 1+i%7), 443})
 	}
 	s.accept = ""
-	s.protect("", "--yes --trial 10m shop/api", "gains  egress of shop/api", "applied")
+	s.protect("", "--yes --trial 10m shop/api", "may call any service", "!is new", "Done.")
 	for i := range uint16(6) {
 		s.clock.Add(60)
 		s.dial(call{"shop/api", "shop/db", 100 + 100*i})
 	}
 
-	out := s.protect("", "", "to allow the 6 that passed")
-	if strings.Count(out, "\npassed  ") != 6 || strings.LastIndex(out, "\npassed  ") > strings.Index(out, "\ndenied  ") {
+	out := s.protect("", "", "To allow the 6 that passed")
+	if strings.Count(out, "\npassed  ") != 6 || strings.LastIndex(out, "\npassed  ") > strings.Index(out, "\nblocked  ") {
 		t.Errorf("want six calls that passed before the first denial:\n%s", out)
 	}
 }

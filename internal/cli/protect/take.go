@@ -14,57 +14,57 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/text/terminal"
 )
 
-// take judges a step, shows it with its effect, and applies or writes it if it is confirmed. A step that is held back leaves
-// the report. Its reasons keep the run from being done only if the user has asked for it.
-func (r *run) take(ctx context.Context, step *rollout.Step, asked bool) error {
-	p, err := r.Preview(ctx, step)                                      // earlier steps may have changed the effect
-	definedByFile := r.Opts.Out != "" && api.HasCode(err, api.Conflict) // the directory may be the daemon's policyDir
-	if err != nil && !definedByFile {
-		return err
-	}
-	request := step.Request()
-	if r.Opts.Out != "" && len(request.Edits) > 0 {
-		p.Effect = nil // edits of files keep the one that was planned
-	}
-
-	if held := r.Admit(ctx, step, p); len(held.Waits) > 0 {
-		if !asked {
-			held = held.Optional()
+// take shows some steps, and applies or writes those that are confirmed: first all that block nothing, and then the others.
+func (r *run) take(ctx context.Context, steps []*rollout.Step) error {
+	for len(steps) > 0 {
+		b, rest, err := r.NextBatch(ctx, steps)
+		if err == nil && len(b.Steps) > 0 {
+			err = r.takeBatch(ctx, b)
 		}
-		r.Report.Add(held)
-		r.Report.Steps = slices.DeleteFunc(slices.Clone(r.Report.Steps), func(s *rollout.Step) bool { return s == step })
-		return nil
+		if err != nil {
+			return err
+		}
+		steps = rest
 	}
-	step.SetPreview(p)
+	return nil
+}
 
-	r.printStep(step)
-	if !r.confirm(step) {
+func (r *run) takeBatch(ctx context.Context, b rollout.Batch) (err error) {
+	r.printPlan(b)
+	if !r.confirm(b) {
 		return nil
 	}
 	if r.Opts.Out != "" {
-		return r.write(ctx, step)
+		for _, step := range b.Steps {
+			if err := r.write(ctx, step); err != nil {
+				return err
+			}
+		}
+		return nil
 	}
+
+	p := b.Preview
 	if r.terminal != nil { // the user may have read for a long time
-		if p, err = r.Preview(ctx, step); err != nil {
+		if p, err = r.env.Preview(ctx, b.Request); err != nil {
 			return err
 		}
 	}
-	if err := r.checkUnchanged(ctx, step, p); err != nil {
+	if err := r.checkUnchanged(ctx, b, p); err != nil {
 		return err
 	}
 
-	request.Message += ": " + r.stepTitle(step)
-	if len(request.Message) > change.MaxMessage {
-		request.Message = strings.ToValidUTF8(request.Message[:change.MaxMessage], "")
+	b.Request.Message += ": " + r.title(b.Steps)
+	if len(b.Request.Message) > change.MaxMessage {
+		b.Request.Message = strings.ToValidUTF8(b.Request.Message[:change.MaxMessage], "")
 	}
-	request.Token = p.Token // it covers the time after this check
-	return r.apply(ctx, step, request)
+	b.Request.Token = p.Token // it covers the time after this check
+	return r.apply(ctx, b)
 }
 
 // checkUnchanged returns an error if the traffic, the policies or the modes have changed in a way that the user has not
-// seen with a step. p is its latest preview.
-func (r *run) checkUnchanged(ctx context.Context, step *rollout.Step, p api.Preview) error {
-	const again = "; the step changed nothing; run the command again"
+// seen with a batch. p is its latest preview.
+func (r *run) checkUnchanged(ctx context.Context, b rollout.Batch, p api.Preview) error {
+	const again = "; nothing was changed; run the command again"
 	var now rollout.Facts
 	if err := now.LoadPolicies(ctx, r.client); err != nil {
 		return err
@@ -72,54 +72,62 @@ func (r *run) checkUnchanged(ctx context.Context, step *rollout.Step, p api.Prev
 	if now.Emergency && !r.Facts.Emergency {
 		return errEmergency
 	}
-	if what := r.Outdated(step, &now); what != "" {
-		return cli.Refused("%s was changed after the step was planned"+again, what)
+	for _, step := range b.Steps {
+		if what := r.Outdated(step, &now); what != "" {
+			return cli.Refused("%s was changed after the plan was made"+again, what)
+		}
 	}
 
-	if unintended := r.Unintended(ctx, step, p); len(unintended) > 0 {
-		return cli.Refused("the step would now %s"+again, impact.Describe(unintended[0], r.env.Show))
+	if unintended := r.UnintendedByAll(ctx, b.Steps, p); len(unintended) > 0 {
+		return cli.Refused("the change would now %s"+again, impact.Describe(unintended[0], r.env.Show))
 	}
 
-	shown := gainLines(&step.Effect)
-	for _, line := range gainLines(p.Effect) {
-		if !slices.Contains(shown, line) && step.Action != rollout.StartTrial { // a trial is open toward any new workload
-			return cli.Refused("the step now has another effect (%s)"+again, line)
+	shown := cli.EffectLines(gainsOf(b.Preview.Effect))
+	for _, line := range cli.EffectLines(gainsOf(p.Effect)) {
+		if !slices.Contains(shown, line) && b.Steps[0].Action != rollout.StartTrial { // a trial is open toward any new workload
+			return cli.Refused("the change now has another effect (%s)"+again, line)
 		}
 	}
 	return nil
 }
 
-// apply sends a step as one change.
-func (r *run) apply(ctx context.Context, step *rollout.Step, request api.ApplyRequest) error {
-	result, err := r.env.Apply(ctx, request)
+// apply sends a batch as one change.
+func (r *run) apply(ctx context.Context, b rollout.Batch) error {
+	result, err := r.env.Apply(ctx, b.Request)
 	var refusal *api.Error
-	if errors.As(err, &refusal) && refusal.Patch != "" && (step.Action == rollout.Narrow || step.Action == rollout.Prune) {
+	if step := b.Steps[0]; errors.As(err, &refusal) && refusal.Patch != "" && (step.Action == rollout.Narrow || step.Action == rollout.Prune) {
 		step.Patch = refusal.Patch
-		r.out().Verbatim(indent, refusal.Message)
+		r.out().Verbatim("", refusal.Message)
 		r.paragraph()
 		r.printYAML(step.Patch)
-		r.Report.Waitf("", "the step for %s waits until its patch is applied where the policies are defined", policyNames(step.Change.Docs))
+		r.Report.Waitf("", "the change of %s waits until its patch is applied where the policies are defined", policyNames(step.Change.Docs))
 		return nil
 	}
 	if err != nil {
 		return err
 	}
 
-	r.Advance(step)
-	if step.Action == rollout.EndTrial || step.Action == rollout.Discard { // the policies had no effect, so there is nothing to undo
-		r.out().Item(indent, "applied")
+	for _, step := range b.Steps {
+		r.Advance(step)
+	}
+	r.taken = append(r.taken, b.Steps...)
+	if b.Request.Do == api.DoDelete { // the policies had no effect, so there is nothing to undo
+		r.out().Prose("Done.")
 		return nil
 	}
-	outcome := "applied"
-	if step.State == rollout.Recorded {
-		outcome = "recorded, but it changes no verdict"
+
+	outcome := "This is recorded, but it affects no call."
+	for _, step := range b.Steps {
+		if step.Undo = result.Undo; step.State == rollout.Applied {
+			outcome = "Done."
+		}
 	}
-	if step.Undo = result.Undo; step.Undo == "" { // the daemon is older, or the change could not be recorded
-		r.out().Item(indent, "%s; to revert it, see: %s", outcome, terminal.Verbatim("bulkhead policy history"))
+	if result.Undo == "" { // the daemon is older, or the change could not be recorded
+		r.out().Prose("%s To revert this change, see: %s", outcome, terminal.Verbatim("bulkhead policy history"))
 	} else {
-		r.out().Item(indent, "%s; undo: %s", outcome, terminal.Verbatim(step.Undo))
+		r.out().Prose("%s To revert this change: %s", outcome, terminal.Verbatim(result.Undo))
 	}
-	r.printAccepts(step.Change)
+	r.printAccepts(b.Steps[0].Change)
 	r.changed = true
-	return r.awaitActive(ctx, step)
+	return r.awaitActive(ctx, b.Steps)
 }

@@ -1,11 +1,14 @@
 package protect_test
 
 import (
+	"bytes"
 	"context"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -15,16 +18,16 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/identity"
 )
 
-// transcript is the session of a user who pipes the output. To update the files in testdata, run the tests with UPDATE=1,
-// and read the difference as a newcomer would.
+// transcript is the session of a user. To update the files in testdata, run the tests with UPDATE=1, and read the difference
+// as a newcomer would.
 type transcript struct {
 	*scene
-	text        strings.Builder
-	runs, lines int // of protect
+	text                 strings.Builder
+	runs, prompts, words int // of protect
 }
 
 // varying matches the parts of an output that depend on the clock or the process.
-var varying = regexp.MustCompile(`\d+[smh] ago|watched \w+|by .* \(pid \d+\)|\d{4}-\d\d-\d\d \d\d:\d\d(:\d\d)?|[A-Z][a-z]{2} [ \d]\d \d\d:\d\d(:\d\d)?`)
+var varying = regexp.MustCompile(`\d+[smh] ago|\d+ minutes?|watched \w+|by .* \(pid \d+\)|\d{4}-\d\d-\d\d \d\d:\d\d(:\d\d)?|[A-Z][a-z]{2} [ \d]\d \d\d:\d\d(:\d\d)?`)
 
 func record(t *testing.T, s *scene, name string) *transcript {
 	golden, err := filepath.Abs(filepath.Join("testdata", name+".golden"))
@@ -46,19 +49,60 @@ func record(t *testing.T, s *scene, name string) *transcript {
 	return x
 }
 
-// enter runs a command line without quotes, and returns its output.
-func (x *transcript) enter(line string) string {
+// enter runs a command line without quotes, and returns its output. It runs protect on a terminal, where the user types
+// some replies and then agrees to everything.
+func (x *transcript) enter(line string, replies ...string) string {
 	args := strings.Fields(line)[1:]
-	out, err := x.execute("", args)
-	if err != nil && err.Error() != "" {
-		out += "bulkhead: " + err.Error() + "\n"
+	var screen bytes.Buffer
+	user := &typist{screen: &screen, replies: replies}
+	if err := x.executeWith(user, args[0] == "protect", &screen, args); err != nil && err.Error() != "" {
+		fmt.Fprintf(&screen, "bulkhead: %v\n", err)
+	}
+	if len(user.replies) > 0 {
+		x.t.Errorf("%s: got no prompt for %q in:\n%s", line, user.replies, &screen)
 	}
 	if args[0] == "protect" {
 		x.runs++
-		x.lines += strings.Count(out, "\n")
+		x.prompts += user.prompts
+		x.words += len(strings.Fields(screen.String())) - user.prompts
 	}
-	fmt.Fprintf(&x.text, "$ %s\n%s\n", line, out)
-	return out
+	fmt.Fprintf(&x.text, "$ %s\n%s\n", line, &screen)
+	return screen.String()
+}
+
+// typist types one reply at each prompt, which the terminal echoes.
+type typist struct {
+	screen  io.Writer
+	replies []string
+	prompts int
+}
+
+func (u *typist) Read(p []byte) (int, error) {
+	const maxPrompts = 20
+	if u.prompts++; u.prompts > maxPrompts {
+		return 0, io.EOF
+	}
+	reply := "y"
+	if len(u.replies) > 0 {
+		reply, u.replies = u.replies[0], u.replies[1:]
+	}
+	fmt.Fprintln(u.screen, reply)
+	return copy(p, reply+"\n"), nil
+}
+
+// limit requires that protect has ended the work within some runs, prompts and words.
+func (x *transcript) limit(runs, prompts, words int) {
+	x.t.Helper()
+	x.t.Logf("%d runs, %d prompts, %d words", x.runs, x.prompts, x.words)
+	if x.runs > runs || x.prompts > prompts || x.words > words || !strings.Contains(x.text.String(), "Still open: ") {
+		x.t.Errorf("want the end after at most %d runs, %d prompts and %d words:\n%s", runs, prompts, words, &x.text)
+	}
+}
+
+// next returns the command that continues.
+func (x *transcript) next(out string) string {
+	x.t.Helper()
+	return x.printed(out, "(?:Next|repeat):")
 }
 
 // printed returns the command after the last occurrence of a label.
@@ -119,64 +163,93 @@ func (s *scene) learn(calls []call) {
 	}
 }
 
+// TestTranscriptOfSevenServices narrows four wide policies.
 func TestTranscriptOfSevenServices(t *testing.T) {
-	const maxRuns, maxLines = 6, 150
 	s := newScene(t, "shop/auth", "shop/cache", "shop/cart", "shop/catalog", "shop/db", "shop/orders", "shop/web")
-	s.lookedUp = map[string][]string{}
 	s.apply("enforce", fourPolicies)
 	s.learn(sevenServices)
 	x := record(t, s, "seven-services")
 
-	// The user follows the output, and answers every question with the narrowest choice that keeps the shop public.
-	choose := strings.NewReplacer("TCP/8443=CHOICE", "TCP/8443=outside", "=CHOICE", "=narrow")
-	out := x.enter("bulkhead protect -n shop --yes")
-	for x.runs < 3*maxRuns && !strings.Contains(out, "none has excess permissions\nnext: bulkhead alerts") {
-		s.work(sevenServices)
-		label := "next:"
-		if strings.Contains(out, "to answer:") {
-			label = "to answer:"
-		}
-		out = x.enter(strings.TrimSuffix(choose.Replace(x.printed(out, label)), " --yes") + " --yes")
-	}
+	out := x.enter("bulkhead protect -n shop", "narrow", "outside", "narrow", "narrow", "narrow")
+	s.work(sevenServices)
+	x.enter(x.next(out))
 
-	if x.runs > maxRuns || x.lines > maxLines {
-		t.Errorf("got %d runs and %d lines, want at most %d and %d", x.runs, x.lines, maxRuns, maxLines)
-	}
-	t.Logf("%d runs, %d lines", x.runs, x.lines)
+	x.limit(2, 7, 680)
 	s.work(sevenServices)
 	s.expect(false, call{"shop/web", "shop/db", 5432}, call{"shop/cart", "203.0.113.7", 443}, call{"203.0.113.7", "shop/db", 5432})
 }
 
-// TestTranscriptOfLittleTraffic has a user who does not wait for more traffic, and two services with policies of their own.
-func TestTranscriptOfLittleTraffic(t *testing.T) {
-	const maxRuns, maxLines = 6, 150
-	s := newScene(t, "shop/auth", "shop/cache", "shop/cart", "shop/catalog", "shop/db", "shop/orders", "shop/web")
-	s.accept = ""
-	s.lookedUp = map[string][]string{}
-	s.apply("learn", networkPolicy("db", "podSelector: {matchLabels: {app: db}}, ingress: [{from: [{podSelector: {}}]}]")+
-		networkPolicy("cache", "podSelector: {matchLabels: {app: cache}}, ingress: [{ports: [{port: 6379}]}]"))
-	s.work(sevenServices)
-	x := record(t, s, "little-traffic")
-
-	choose := strings.NewReplacer("TCP/8443=CHOICE", "TCP/8443=outside", "=CHOICE", "=narrow")
-	out := x.enter("bulkhead protect -n shop --accept start --yes")
-	for x.runs < 3*maxRuns && !strings.Contains(out, "none has excess permissions") {
-		s.work(sevenServices)
-		label := "next:"
-		for _, other := range []string{"to answer:", "to accept the risk:"} {
-			if strings.Contains(out, other) {
-				label = other
-			}
-		}
-		out = x.enter(strings.TrimSuffix(choose.Replace(x.printed(out, label)), " --yes") + " --yes")
+// TestTranscriptOfTwoNamespaces is a first day with little traffic, and a wide policy.
+func TestTranscriptOfTwoNamespaces(t *testing.T) {
+	s := newScene(t, "shop/auth", "shop/cache", "shop/cart", "shop/catalog", "shop/db", "shop/orders", "shop/web", "ops/metrics")
+	s.apply("learn", networkPolicy("db", "podSelector: {matchLabels: {app: db}}, ingress: [{from: [{namespaceSelector: {}}]}]"))
+	calls := slices.Clone(sevenServices)
+	for _, server := range []string{"auth", "cart", "catalog", "db", "orders", "web"} {
+		calls = append(calls, call{"ops/metrics", "shop/" + server, 9100})
 	}
+	s.work(calls)
+	x := record(t, s, "two-namespaces")
 
-	if x.runs > maxRuns || x.lines > maxLines {
-		t.Errorf("got %d runs and %d lines, want at most %d and %d", x.runs, x.lines, maxRuns, maxLines)
-	}
-	t.Logf("%d runs, %d lines", x.runs, x.lines)
-	s.work(sevenServices)
+	out := x.enter("bulkhead protect -A", "narrow", "outside")
+	s.work(calls)
+	x.enter(x.next(out))
+
+	x.limit(2, 4, 400)
+	s.work(calls)
 	s.expect(false, call{"shop/web", "shop/db", 5432}, call{"shop/web", "shop/cache", 6379})
+}
+
+// TestTranscriptOfFourProjects is a first day on a Docker host.
+func TestTranscriptOfFourProjects(t *testing.T) {
+	s := newScene(t)
+	for name, published := range map[string][]uint16{
+		"cloud/proxy": {80, 443}, "cloud/web": nil, "cloud/app": nil, "cloud/cron": nil, "cloud/db": nil, "cloud/redis": nil,
+		"forge/server": {22, 3000}, "forge/db": nil, "forge/runner": nil, "media/stats": {8181}, "wiki/web": {80}, "wiki/db": {5432},
+	} {
+		s.startContainer(name, published...)
+	}
+	var calls []call
+	for _, c := range []call{
+		{"192.0.2.10", "cloud/proxy", 80}, {"192.0.2.11", "cloud/proxy", 443}, {"cloud/proxy", "cloud/web", 80}, {"cloud/web", "cloud/app", 9000},
+		{"cloud/app", "cloud/db", 5432}, {"cloud/app", "cloud/redis", 6379}, {"cloud/cron", "cloud/db", 5432}, {"cloud/cron", "cloud/redis", 6379},
+		{"192.0.2.10", "forge/server", 22}, {"forge/server", "forge/db", 5432}, {"forge/runner", "forge/server", 3000},
+		{"192.0.2.10", "media/stats", 8181}, {"media/stats", "203.0.113.7", 443}, {"192.0.2.11", "wiki/web", 80}, {"wiki/web", "wiki/db", 5432},
+	} {
+		calls = append(calls, call{storedName(c.client), storedName(c.server), c.port})
+	}
+	s.work(calls)
+	x := record(t, s, "four-projects")
+
+	out := x.enter("bulkhead protect -A", "outside", "192.0.2.0/24", "192.0.2.0/24", "nobody", "addresses")
+	s.work(calls)
+	x.enter(x.next(out))
+
+	x.limit(2, 7, 350)
+	if word := regexp.MustCompile(`\b(pods?|nodes?|ingress|egress|shadows?)\b|default/`).FindString(x.text.String()); word != "" {
+		t.Errorf("got %q, want the words of a Docker host", word)
+	}
+	s.work(calls)
+	s.expect(true, call{"192.0.2.99", "default/forge-server", 3000})
+	s.expect(false, call{"default/cloud-web", "default/cloud-db", 5432}, call{"203.0.113.7", "default/forge-server", 22})
+}
+
+// storedName returns the name under which a service of a project is stored. An address stays as it is.
+func storedName(name string) string {
+	if project, service, found := strings.Cut(name, "/"); found {
+		return "default/" + project + "-" + service
+	}
+	return name
+}
+
+// startContainer starts a container of "project/service".
+func (s *scene) startContainer(name string, published ...uint16) {
+	project, service, _ := strings.Cut(name, "/")
+	s.start(storedName(name), func(w *identity.Workload) {
+		w.Labels = identity.Labels{"com.docker.compose.project": project, "com.docker.compose.service": service}
+		for _, port := range published {
+			w.HostPorts = append(w.HostPorts, identity.HostPort{Protocol: identity.TCP, Port: port, Target: port, Published: true})
+		}
+	})
 }
 
 var threeContainers = []call{
@@ -189,14 +262,9 @@ var threeContainers = []call{
 func newBlog(t *testing.T) *scene {
 	s := newScene(t)
 	s.lookedUp = map[string][]string{"default/blog-api": {"updates.example.com"}}
-	for _, name := range []string{"web", "api", "db"} {
-		s.start("default/blog-"+name, func(w *identity.Workload) {
-			w.Labels = identity.Labels{"com.docker.compose.project": "blog", "com.docker.compose.service": name}
-			if name == "web" {
-				w.HostPorts = []identity.HostPort{{Protocol: identity.TCP, Port: 80, Target: 80, Published: true}}
-			}
-		})
-	}
+	s.startContainer("blog/web", 80)
+	s.startContainer("blog/api")
+	s.startContainer("blog/db")
 	s.learn(threeContainers)
 	return s
 }
@@ -209,31 +277,39 @@ func newEnforcedBlog(t *testing.T) *scene {
 	return s
 }
 
-func TestTranscriptOfCompose(t *testing.T) {
-	x := record(t, newBlog(t), "compose")
-	out := x.enter("bulkhead protect -n blog")
-	out = x.enter(strings.Replace(x.printed(out, "to answer:"), "CHOICE", "outside", 1) + " --yes")
+// TestTranscriptOfScript has no terminal, and follows the printed commands.
+func TestTranscriptOfScript(t *testing.T) {
+	x := record(t, newBlog(t), "script")
+	pipe := func(line string) string {
+		out, _ := x.execute("", strings.Fields(line)[1:]) // steps may remain
+		fmt.Fprintf(&x.text, "$ %s\n%s\n", line, out)
+		return out
+	}
+	out := pipe("bulkhead protect -n blog")
+	out = pipe(strings.Replace(x.printed(out, "To answer:"), "CHOICE", "outside", 1) + " --yes")
 	x.work(threeContainers)
-	out = x.enter(x.printed(out, "next:") + " --yes")
-	x.enter(x.printed(out, "next:") + " --yes")
+	pipe(x.next(out) + " --yes")
 	x.work(threeContainers)
 	x.expect(false, call{"default/blog-web", "default/blog-db", 5432})
 }
 
-func TestTranscriptOfLookups(t *testing.T) {
-	x := record(t, newEnforcedBlog(t), "lookups")
-	out := x.enter("bulkhead protect -n blog --lookups --yes")
-	x.enter(x.printed(out, "next:") + " --yes")
+func TestTranscriptOfOptionalSteps(t *testing.T) {
+	x := record(t, newEnforcedBlog(t), "optional")
+	out := x.enter("bulkhead protect -n blog --lookups --close-node --close")
+	x.enter(x.next(out))
+	if x.prompts != 3 {
+		t.Errorf("got %d prompts, want one for what blocks nothing, and one in each run for what blocks", x.prompts)
+	}
 }
 
 func TestTranscriptOfUndo(t *testing.T) {
 	x := record(t, newEnforcedBlog(t), "undo")
 	wrong := call{"default/blog-web", "default/blog-db", 5432}
 	x.dial(wrong)
-	out := x.enter("bulkhead protect -n blog")
+	out := x.enter("bulkhead protect -n blog --dry-run")
 	out = x.enter(x.printed(out, "run:"))
 	x.expect(true, wrong)
-	x.enter(x.printed(out, "undo:") + " --yes")
+	x.enter(x.printed(out, "(?:undo|change):") + " --yes")
 	x.expect(false, wrong)
 }
 

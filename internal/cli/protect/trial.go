@@ -18,7 +18,7 @@ func (r *run) startTrial(ctx context.Context) error {
 		return err
 	}
 	r.Report.Steps = append(r.Report.Steps, step)
-	if err := r.take(ctx, step, true); err != nil {
+	if err := r.take(ctx, r.Report.Steps); err != nil {
 		return err
 	}
 	r.Report.Done = step.State == rollout.Applied

@@ -20,7 +20,7 @@ func (r *run) withdrawRefused(ctx context.Context) (rollout.Plan, error) {
 
 	r.Report = rollout.NewReport()
 	r.Report.Steps = []*rollout.Step{step}
-	err = r.take(ctx, step, true)
+	err = r.take(ctx, r.Report.Steps)
 	taken := r.Report.Plan
 	if r.Report = rollout.NewReport(); err != nil {
 		return taken, err

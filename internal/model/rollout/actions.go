@@ -9,6 +9,7 @@ import (
 type definition struct {
 	intends impact.Kinds // any other consequence holds its step back
 
+	blocks  bool   // it can block a call that passes now
 	mode    string // that it sets, if any
 	shadows bool   // it writes or deletes only shadows
 	stage   Stage  // that it leads to, if it changes that
@@ -41,7 +42,7 @@ const (
 // does so only for the outside, which answers are about. A latent break needs its decision when its service is enforced.
 var actions = map[Action]definition{
 	Update: {intends: impact.Kinds{incomplete: anywhere, liftsDenial: anywhere, keepsOpen: anywhere}},
-	Revise: {intends: impact.Kinds{isolates: selected, breaks: latent, breaksPlanned: anywhere, liftsDenial: anywhere, keepsOpen: anywhere}},
+	Revise: {intends: impact.Kinds{isolates: selected, breaks: latent, breaksPlanned: anywhere, liftsDenial: anywhere, keepsOpen: anywhere}, blocks: true},
 	Try: {
 		intends: impact.Kinds{
 			isolates: selected, endsEnforcement: own, incomplete: anywhere,
@@ -50,24 +51,24 @@ var actions = map[Action]definition{
 		mode: alertMode, stage: Alert, next: Enforce,
 	},
 	TryShadow: {intends: impact.Kinds{incomplete: anywhere}, shadows: true, stage: Shadow, next: Promote},
-	Enforce:   {intends: impact.Kinds{enforces: own}, mode: enforceMode, stage: Enforced},
+	Enforce:   {intends: impact.Kinds{enforces: own}, blocks: true, mode: enforceMode, stage: Enforced},
 	Promote: {
 		intends: impact.Kinds{isolates: selected, breaks: latent, breaksPlanned: latent, liftsDenial: outside, keepsOpen: anywhere},
-		stage:   Enforced,
+		blocks:  true, stage: Enforced,
 	},
-	Close:  {intends: impact.Kinds{enforces: anywhere, isolates: anywhere, breaks: latent, breaksPlanned: latent}}, // its policy selects only its scope
+	Close:  {intends: impact.Kinds{enforces: anywhere, isolates: anywhere, breaks: latent, breaksPlanned: latent}, blocks: true}, // its policy selects only its scope
 	Routes: {intends: impact.Kinds{incomplete: anywhere}},
-	Prune:  {intends: impact.Kinds{breaksPlanned: anywhere}}, // such a call is unused
+	Prune:  {intends: impact.Kinds{breaksPlanned: anywhere}, blocks: true}, // such a call is unused
 
 	TryNarrow: {intends: impact.Kinds{incomplete: anywhere}, shadows: true},
-	Narrow:    {intends: impact.Kinds{isolates: selected, endsIsolation: selected, liftsDenial: outside, keepsOpen: anywhere}},
+	Narrow:    {intends: impact.Kinds{isolates: selected, endsIsolation: selected, liftsDenial: outside, keepsOpen: anywhere}, blocks: true},
 	Discard:   {intends: impact.Kinds{incomplete: anywhere}, shadows: true},
 
 	TryLookups:      {intends: impact.Kinds{incomplete: anywhere}, shadows: true},
-	RestrictLookups: {intends: impact.Kinds{restrictsLookups: selected, breaksLookup: anywhere}}, // completeList has asked
+	RestrictLookups: {intends: impact.Kinds{restrictsLookups: selected, breaksLookup: anywhere}, blocks: true}, // completeList has asked
 
 	TryNode:   {intends: impact.Kinds{incomplete: anywhere}, shadows: true},
-	CloseNode: {intends: impact.Kinds{closesNode: selected}},
+	CloseNode: {intends: impact.Kinds{closesNode: selected}, blocks: true},
 
 	StartTrial: {intends: impact.Kinds{incomplete: anywhere, liftsDenial: anywhere, keepsOpen: anywhere}},
 	EndTrial:   {intends: impact.Kinds{incomplete: anywhere}},

@@ -22,7 +22,7 @@ func overridden(m api.ServiceMode) []Blocker {
 	if m.Mode == enforceMode {
 		return nil
 	}
-	reason := "its mode is still " + m.Mode + "; another setting may override the step"
+	reason := "its mode is still " + m.Mode + "; another setting may override the change"
 	return []Blocker{{Reason: reason, Commands: []string{"bulkhead mode"}}}
 }
 
@@ -60,7 +60,7 @@ func (r *Run) RecheckServices(step *Step, modes []api.ServiceMode) (active bool)
 	active = true
 	for _, s := range r.Report.Services {
 		i := slices.IndexFunc(modes, func(m api.ServiceMode) bool { return m.Service == s.Name })
-		affected := step.Action == Close || slices.Contains(step.Services, s.Name)
+		affected := slices.Contains(step.closes, s.Name) || slices.Contains(step.Services, s.Name)
 		if i < 0 || !affected {
 			continue
 		}

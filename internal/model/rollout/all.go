@@ -23,18 +23,16 @@ func (o *Options) SelectAll() {
 	}
 }
 
-// noteSystemNamespace names the services that a run over all namespaces leaves out.
-func (r *Run) noteSystemNamespace() {
-	for _, m := range r.Facts.Modes {
-		if r.Opts.All && !r.Opts.Selects(m.Service) && m.Mode != enforceMode {
-			r.Report.Notef("%s is left out; to protect it: %s", systemNamespace, command.Protect().In(systemNamespace))
-			return
-		}
+// applications divides a run into one for each namespace and Compose project that it covers as a whole. They share the
+// services of the report.
+func (r *Run) applications() (parts []*Run) {
+	switch {
+	case r.Opts.Namespace != "":
+		return []*Run{r}
+	case !r.Opts.All:
+		return nil
 	}
-}
 
-// Applications divides a run into one for each namespace and Compose project. They share the services of the report.
-func (r *Run) Applications() (parts []*Run) {
 	byName := map[string]*Run{}
 	for _, s := range r.Report.Services {
 		name := r.Facts.applicationOf(s.Name)

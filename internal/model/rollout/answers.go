@@ -4,6 +4,7 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/exposure"
@@ -14,6 +15,11 @@ import (
 // waits for, or the report says that it has no effect. This file accounts for them.
 
 func isAboutExcess(id string) bool { return proposal.ParseID(id).Kind == proposal.Wide }
+
+// IsForLookups reports whether [Run.PlanLookups] accounts for an answer in this run.
+func (r *Run) IsForLookups(id string) bool {
+	return strings.HasPrefix(id, lookupsQuestion) && slices.Contains(r.Opts.Requested, RestrictLookups)
+}
 
 // checkAnswers verifies the choices of the given answers, and drops those that match no question. asked are the questions
 // about excess.
@@ -32,6 +38,9 @@ func (r *Run) checkAnswers(ctx context.Context, plan *Plan, asked []api.Question
 	unknown, err := r.Opts.Answers.Check(known, r.Facts.Words.Name)
 
 	for _, id := range slices.Sorted(maps.Keys(r.Opts.Answers)) {
+		if r.IsForLookups(id) {
+			continue
+		}
 		isAsked := slices.ContainsFunc(asked, func(q api.Question) bool { return q.ID == id })
 		if isUnknown := slices.Contains(unknown, id); isUnknown || (isAboutExcess(id) && !isAsked) {
 			r.explainUnasked(plan, id, isUnknown, asked)
@@ -119,10 +128,11 @@ func (r *Run) accountForAnswers() {
 		isTried := slices.ContainsFunc(r.trials, func(t *narrowTrial) bool { return slices.Contains(t.settles, id) })
 
 		switch {
+		case r.IsForLookups(id):
 		case slices.ContainsFunc(r.Report.Steps, func(s *Step) bool { return s.implements(id, pending[id]) }):
 		case isTried || slices.ContainsFunc(r.Report.Plan.Waits, func(w Wait) bool { return w.Answer == id }):
 		case hasStep || isBlocked || r.Written[id] == pending[id]:
-			r.Report.Waitf(id, "the answer to %s waits for the other steps of %s", r.Facts.question(id), r.Facts.list(services))
+			r.Report.Waitf(id, "the answer to %s waits for the other changes of %s", r.Facts.question(id), r.Facts.list(services))
 		default:
 			r.Report.Waitf(id, "the answer to %s has no effect: no rule can be generated for it", r.Facts.question(id))
 			delete(r.Opts.Answers, id)

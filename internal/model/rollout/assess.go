@@ -30,7 +30,8 @@ func Assess(f *Facts, o *Options) *Report {
 	}
 	for _, m := range selected {
 		if f.hostNetwork(m.Service) {
-			r.Notef("%s uses the host's network, where no policy applies", f.Words.Name(m.Service))
+			r.onHost = append(r.onHost, f.Words.Name(m.Service))
+			r.Detailf("%s uses the host's network, where no policy applies", f.Words.Name(m.Service))
 			continue
 		}
 		s := &Service{Name: m.Service, Mode: m.Mode}
@@ -158,6 +159,9 @@ func (f *Facts) Blockers(m api.ServiceMode, next Action, o *Options) (out []Bloc
 		// that as a risk instead.
 		return out
 	}
+	if next == Enforce {
+		out = append(out, f.openAlerts(m.Service)...)
+	}
 	if denied := f.starvedBy(m.Service, o); len(denied) > 0 {
 		return append(out, denied...)
 	}
@@ -170,7 +174,7 @@ func (f *Facts) unready(m api.ServiceMode, o *Options) (out []Blocker) {
 	if f.neverRan(m.Service) {
 		run := fmt.Sprintf("kubectl -n %s create job %s --from=cronjob/%s",
 			quote.Shell(namespace), quote.Shell(name+declared.ManualSuffix), quote.Shell(name))
-		return []Blocker{{Risk: RiskJob, Reason: "no connection of this CronJob was seen; run it once", Commands: []string{run}}}
+		return []Blocker{{Risk: RiskJob, Reason: "no call of this CronJob was seen; run it once", Commands: []string{run}}}
 	}
 	out = f.unseenBlockers(m)
 	learning := f.Learning[m.Service]
@@ -178,7 +182,7 @@ func (f *Facts) unready(m api.ServiceMode, o *Options) (out []Blocker) {
 	if !learning.StartSeen && (m.Workloads > 0 || learning.EnoughTraffic) {
 		out = append(out, Blocker{
 			Risk:     RiskStart,
-			Reason:   "its start was not seen, so connections that it only makes then are missing",
+			Reason:   "its start was not seen, so the calls that it makes only then are missing",
 			Commands: f.Restart(m.Service, o.Kubernetes),
 		})
 	}
@@ -192,8 +196,11 @@ func (f *Facts) unready(m api.ServiceMode, o *Options) (out []Blocker) {
 	if !learning.Ready && !learning.EnoughTraffic {
 		b := Blocker{
 			Risk:     RiskTraffic,
-			Reason:   "too few connections were seen to expect that none is missing; wait for more traffic, and see: bulkhead learn",
+			Reason:   "too few calls were seen to expect that none is missing; wait for more traffic, and see: bulkhead learn",
 			verbatim: "bulkhead learn",
+
+			// This is the only blocker of a stopped service whose start was not seen.
+			confirmed: o.Attended && (m.Workloads > 0 || learning.StartSeen),
 		}
 		if m.Workloads == 0 {
 			b.Reason = "too few runs were seen; run it again, or wait for its next runs"
@@ -208,19 +215,18 @@ func (f *Facts) unready(m api.ServiceMode, o *Options) (out []Blocker) {
 // enforcedNotes describes the limits of the protection of an enforced service.
 func (f *Facts) enforcedNotes(m api.ServiceMode) []terminal.Text {
 	denied := slices.ContainsFunc(f.Review.Denied, func(e api.HeldEdge) bool { return !e.Futile && touches(e.Edge, m.Service) })
-	isRunningTrial := func(p api.Policy) bool { return p.Trial == m.Service && p.Expires != nil }
 	name := f.Words.Name(m.Service)
 	switch {
 	case f.lacksRules(m.Service): // the next step changes its policies
 	case len(f.Own(m.Service)) > 0:
 		if len(m.Isolated) == 1 {
-			return []terminal.Text{terminal.Textf("%s is restricted in its %s only; "+
-				"to see a policy for both directions: %s", name, m.Isolated[0], command.Generate(name))}
+			return []terminal.Text{terminal.Textf("only the calls %s %s are restricted; "+
+				"to see a policy for both directions: %s", toOrFrom(m.Isolated[0]), name, command.Generate(name))}
 		}
 	case len(m.Isolated) == len(directions) && f.hasOwnRules(m.Service): // those and the closing policy suffice
 	case denied: // mode learn is not suggested, because the other end would still deny the connections
-		return []terminal.Text{terminal.Textf("%s has no policy of its own; allowing one of its denials creates one", name)}
-	case !slices.ContainsFunc(f.Trials, isRunningTrial): // a trial has its own note
+		return []terminal.Text{terminal.Textf("%s has no policy of its own; allowing one of its blocked calls creates one", name)}
+	case !f.isInTrial(m.Service): // a trial has its own note
 		return []terminal.Text{terminal.Textf("%s has no policy of its own; to find its calls: %s", name, command.Trial(time.Hour, name))}
 	}
 	return nil

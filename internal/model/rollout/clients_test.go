@@ -16,7 +16,7 @@ func TestNotesNameUnidentifiedClients(t *testing.T) {
 	if !slices.Equal(got, []string{"set annotateK8sNode"}) {
 		t.Errorf("got the notes %q, want the setting", got)
 	}
-	if got := (&Run{Facts: f, Opts: &Options{}}).HostNetworkClients(); !slices.Equal(got, []string{"assistant"}) {
+	if got := (&Run{Facts: f, Opts: &Options{All: true}, Report: NewReport()}).onHostNetwork(); !slices.Equal(got, []string{"assistant"}) {
 		t.Errorf("got the clients %q, want the container on the host network", got)
 	}
 }

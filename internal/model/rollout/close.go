@@ -15,6 +15,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/policytext"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/terminal"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -40,10 +41,40 @@ func (r *Run) closeCommands(service string) []string {
 	return []string{r.within(command.Protect().In(r.Facts.applicationOf(service))).Command().Flag("--close").String()}
 }
 
-// NeedsSteps reports whether a service is not enforced yet, and has connections.
-func NeedsSteps(s *Service) bool {
+// needsSteps reports whether a service is not enforced yet, and has connections.
+func needsSteps(s *Service) bool {
 	onlySilent := len(s.Blockers) == 1 && s.Blockers[0].silent
 	return s.Stage != Enforced && !onlySilent
+}
+
+// closable returns the parts of a run whose future services are open, and whose present ones need no further step.
+func (r *Run) closable() []*Run {
+	return slices.DeleteFunc(r.applications(), func(part *Run) bool {
+		return part.closed() || slices.ContainsFunc(part.Report.Services, needsSteps)
+	})
+}
+
+// PlanClosing returns a step for each namespace and project that can be closed, even together with the error of another.
+func (r *Run) PlanClosing(ctx context.Context) (plan Plan, first error) {
+	for _, part := range r.closable() {
+		name := part.Opts.Namespace
+		if r.Facts.Team && !r.Facts.CarriesModes() {
+			plan.Notef("future services are open; only a cluster administrator can close %s: %s", name, r.Opts.Scope.Flag("--close"))
+			continue
+		}
+		step, err := part.closingStep(ctx)
+		if first = cmp.Or(first, err); err != nil {
+			continue
+		}
+		if c := step.Change; c.Namespace != "" && r.Opts.Out == "" {
+			if reason := r.managed(ctx, api.ModeLabel{Namespace: name, Mode: c.Mode}); reason != "" {
+				plan.Waitf("", "%s: %s", reason, terminal.Verbatim(r.withFiles(name)))
+				continue
+			}
+		}
+		plan.Steps = append(plan.Steps, step)
+	}
+	return plan, first
 }
 
 // scope returns the namespace of the run's services, and their project if the run covers one.
@@ -60,9 +91,9 @@ func (r *Run) coversOnlyProject() bool {
 	return project != ""
 }
 
-// Closed reports whether a policy isolates both directions of every workload of the namespace or project. What they
-// are still allowed is in [Run.KeptOpenBy].
-func (r *Run) Closed() bool {
+// closed reports whether a policy isolates both directions of every workload of the namespace or project. What they
+// are still allowed is in [Run.keptOpenBy].
+func (r *Run) closed() bool {
 	namespace, project := r.scope()
 	return slices.ContainsFunc(r.Facts.Policies, func(p ActivePolicy) bool {
 		coversScope := p.wide && p.Namespace == namespace && (p.project == "" || p.project == project)
@@ -88,9 +119,9 @@ func isVersionOf(p ActivePolicy, d Document) bool {
 	return old != nil && policytext.SameRules(old, ParseOne(d.Text))
 }
 
-// ClosingStep returns the step that isolates future services. A broken call is an error, and no risk that can be
+// closingStep returns the step that isolates future services. A broken call is an error, and no risk that can be
 // accepted. [Run.Admit] reports the other consequences.
-func (r *Run) ClosingStep(ctx context.Context) (*Step, error) {
+func (r *Run) closingStep(ctx context.Context) (*Step, error) {
 	name := r.Opts.Namespace
 	c, err := r.closingChange()
 	if err != nil {
@@ -113,7 +144,7 @@ func (r *Run) ClosingStep(ctx context.Context) (*Step, error) {
 	}
 	c.Docs = append(c.Docs, kept...)
 
-	step := &Step{Action: Close, State: Planned}
+	step := &Step{Action: Close, State: Planned, Application: name, closes: r.Report.Names()}
 	step.SetChange(c)
 	for _, d := range kept {
 		step.Adds = append(step.Adds, "rules for calls that you have allowed, in "+d.Key.String())
@@ -176,25 +207,11 @@ func (r *Run) closingRisks() (risks []string) {
 			}
 		}
 		if len(open) > 0 {
-			risks = append(risks, fmt.Sprintf("the %s of %s is open now, and will be denied too, unless a rule allows the call",
-				direction, r.Facts.list(open)))
+			risks = append(risks, fmt.Sprintf("the calls %s %s are open now, and will be blocked too, unless a rule allows them",
+				toOrFrom(direction.String()), r.Facts.list(open)))
 		}
 	}
 	return risks
-}
-
-// CheckClosing returns the error of [Run.ClosingStep], for a caller that only names the command. The closing policy
-// also selects the present services, so it affects those that are open in a direction.
-func (r *Run) CheckClosing(ctx context.Context) error {
-	if !slices.ContainsFunc(r.Report.Services, r.hasOpenDirection) {
-		return nil
-	}
-	_, err := r.ClosingStep(ctx)
-	return err
-}
-
-func (r *Run) hasOpenDirection(s *Service) bool {
-	return s.Stage == Enforced && slices.ContainsFunc(directions, func(d policy.Direction) bool { return r.Facts.isOpen(s.Name, d) })
 }
 
 // isOpen reports whether no policy isolates a direction of a service.

@@ -22,8 +22,8 @@ import (
 // does a node tell the calls of host-network pods to those ports from the kubelet's. It covers the usual scrape intervals.
 const watchProbes = 5 * time.Minute
 
-// OpenToNode returns the enforced services of the run whose node may call every port.
-func (r *Run) OpenToNode() (services []string) {
+// openToNode returns the enforced services of the run whose node may call every port.
+func (r *Run) openToNode() (services []string) {
 	for _, x := range r.exposure.Services {
 		if x.OpenToNode && x.Mode == enforceMode && x.Ingress.Isolated && r.Opts.Selects(x.Service) {
 			services = append(services, x.Service)
@@ -33,29 +33,21 @@ func (r *Run) OpenToNode() (services []string) {
 	return services
 }
 
-// HostNetworkClients names the containers on the host network. It returns none in Kubernetes, where every node has some.
-func (r *Run) HostNetworkClients() (names []string) {
-	for _, u := range r.Facts.unprotected {
-		if u.HostNetwork && !r.Opts.Kubernetes {
-			names = append(names, quote.Text(u.Name))
-		}
-	}
-	return names
-}
-
-// NoteUnclosable adds a reason to wait for each service of the run whose node is open, and that cannot take the step yet.
-func (r *Run) NoteUnclosable(plan *Plan) {
+// PlanCloseNode plans the next step toward allowNode: false, and says why other services cannot take it.
+func (r *Run) PlanCloseNode(ctx context.Context, now *Facts) (Plan, error) {
+	plan, err := r.planNodes(ctx, now, r.openToNode())
+	plan.Steps = append(r.discardNodeShadows(now), plan.Steps...)
 	for _, x := range r.exposure.Services {
 		if x.OpenToNode && r.Opts.Selects(x.Service) && (x.Mode != enforceMode || !x.Ingress.Isolated) {
-			plan.Waitf("", "%s stays open to its %s: its ingress is not enforced yet; first run: %s",
+			plan.Waitf("", "%s stays open to its %s: the calls to it are not enforced yet; first run: %s",
 				r.Facts.Words.Name(x.Service), r.Facts.Words.Node(), command.Protect(r.Facts.Words.Name(x.Service)))
 		}
 	}
+	return plan, err
 }
 
-// PlanCloseNode plans the next step toward allowNode: false for some services: a shadow for each or, once all have one,
-// the edits of their policies.
-func (r *Run) PlanCloseNode(ctx context.Context, now *Facts, services []string) (plan Plan, _ error) {
+// planNodes plans a shadow for each of some services or, once all have one, the edits of their policies.
+func (r *Run) planNodes(ctx context.Context, now *Facts, services []string) (plan Plan, _ error) {
 	if len(services) == 0 {
 		return plan, nil
 	}
@@ -100,13 +92,13 @@ func (r *Run) PlanCloseNode(ctx context.Context, now *Facts, services []string) 
 	return plan, nil
 }
 
-// DiscardNodeShadows returns the step that deletes the generated shadows of services whose node is closed already, or none.
+// discardNodeShadows returns the step that deletes the generated shadows of services whose node is closed already, or none.
 // Release v0.7.0 left those in Kubernetes, and so does a user who writes the field by hand.
-func (r *Run) DiscardNodeShadows(now *Facts) []*Step {
+func (r *Run) discardNodeShadows(now *Facts) []*Step {
 	if r.Opts.Out != "" { // such a run changes only files
 		return nil
 	}
-	open := r.OpenToNode()
+	open := r.openToNode()
 	closesNode := func(p ActivePolicy) bool { return !p.Shadow() && p.parsed != nil && p.parsed.Spec.NoNode }
 	needsShadow := func(service string) bool {
 		return !r.Opts.Selects(service) || slices.Contains(open, service) || len(now.selecting(service, closesNode)) == 0
@@ -156,14 +148,14 @@ func (r *Run) awaitsProbeClients(plan *Plan, x api.NodeClosing, shadow *ActivePo
 	}
 	name := r.Facts.Words.Name(x.Service)
 	plan.Waitf("", "%s waits %s for pods on the host network that call the ports of its probes; to accept the risk: %s",
-		name, left.Round(time.Second), r.Command().Flag("--close-node").Option("--accept", RiskTraffic+":"+name))
+		name, left.Round(time.Second), r.Command().Option("--accept", RiskTraffic+":"+name))
 	return true
 }
 
 // closingNodes returns the step that makes the edits of some services, and deletes their shadows.
 func (r *Run) closingNodes(ctx context.Context, now *Facts, list []api.NodeClosing, edits []api.PolicyText) *Step {
 	step := &Step{Action: CloseNode, State: Planned, Risks: []string{
-		"a call from the " + r.Facts.Words.Node() + " that was not seen yet will be denied, such as that of a backup or an administrator",
+		"a call from the " + r.Facts.Words.Node() + " that was not seen yet will be blocked, such as that of a backup or an administrator",
 	}}
 	var c Change
 	for _, x := range list {
@@ -198,7 +190,7 @@ func (r *Run) describeClosing(step *Step, x api.NodeClosing) {
 	if step.Action == TryNode {
 		for _, c := range x.Undecided {
 			call := apirow.CallOf(api.Edge{Client: c.Client, Server: c.Server, Protocol: c.Protocol, Port: c.Port}).Shown(words.End)
-			step.Risks = append(step.Risks, terminal.Textf("%s → %s %s/%d was not learned, so the next step needs: %s; or: %s",
+			step.Risks = append(step.Risks, terminal.Textf("%s → %s %s/%d was not learned, so the next run needs: %s; or: %s",
 				words.Node(), name, c.Protocol, c.Port, command.Allow(call).Out(r.Opts.Out), command.Deny(call).Out(r.Opts.Out)).String())
 		}
 	}

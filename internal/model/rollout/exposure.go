@@ -57,7 +57,7 @@ func (r *Run) NoteExposure(ctx context.Context) {
 		}
 		s.Excess = x.Excess
 		measured = append(measured, *x)
-		if s.Protected() && x.Ingress.Open && x.Egress.Open && x.Excess > 0 {
+		if s.Protected() && x.Ingress.Open && x.Egress.Open && x.Excess > 0 && !r.Facts.isInTrial(s.Name) {
 			see := command.Exposure().In(r.Facts.applicationOf(s.Name)).String()
 			s.Blockers = append(s.Blockers, Blocker{Reason: "its policies deny nothing; see: " + see, verbatim: see})
 		}
@@ -152,7 +152,7 @@ func (r *Run) openDirections(service string, added []Document) (out []string) {
 			return p != nil && p.Isolates(d)
 		}
 		if x != nil && !exposure.Side(x, d).Isolated && !slices.ContainsFunc(added, isolates) {
-			out = append(out, fmt.Sprintf("the %s of %s stays open, because no policy isolates it", d, r.Facts.Words.Name(service)))
+			out = append(out, fmt.Sprintf("the calls %s %s stay open, because no policy restricts them", toOrFrom(d.String()), r.Facts.Words.Name(service)))
 		}
 	}
 	return out

@@ -40,6 +40,7 @@ type Facts struct {
 	unprotected []api.Unprotected // on the node that answers
 	warnings    []api.Warning     // of that node
 	sweeps      []alert.Alert
+	dropped     []alert.Alert // the open alerts about what mode alert lets pass
 	engines     []api.OtherEngine
 
 	// These index Policies.
@@ -95,6 +96,9 @@ func Load(ctx context.Context, c Source) (*Facts, error) {
 		return nil, err
 	}
 	if err := f.loadSweeps(ctx, c); err != nil {
+		return nil, err
+	}
+	if err := f.loadDropped(ctx, c); err != nil {
 		return nil, err
 	}
 	if f.Workloads, err = c.Workloads(ctx); err != nil {

@@ -133,7 +133,7 @@ func (r *Run) Admit(ctx context.Context, step *Step, p api.Preview) (plan Plan) 
 			}
 			if b.Risk != "" {
 				format += "; to accept the risk: %s"
-				args = append(args, r.repeating(step).Option("--accept", strings.TrimSuffix(b.Risk+":"+r.Facts.Words.Name(service), ":")))
+				args = append(args, r.Command().Option("--accept", strings.TrimSuffix(b.Risk+":"+r.Facts.Words.Name(service), ":")))
 			}
 			plan.Commands = command.Merge(plan.Commands, b.Commands...)
 			plan.Waitf("", format, args...)

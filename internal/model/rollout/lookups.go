@@ -71,7 +71,7 @@ func (r *Run) PlanLookups(ctx context.Context, now *Facts, seen api.Lookups) (pl
 
 	for _, id := range slices.Sorted(maps.Keys(r.Opts.Answers)) {
 		raised := slices.ContainsFunc(plan.Questions, func(q api.Question) bool { return q.ID == id })
-		if !raised && IsLookupsQuestion(id) {
+		if !raised && strings.HasPrefix(id, lookupsQuestion) {
 			plan.Ignoref("the answer to %s has no effect, because that service gets no new list now", r.Facts.question(id))
 		}
 	}

@@ -22,9 +22,6 @@ const (
 	listedChoice    = "listed"
 )
 
-// IsLookupsQuestion reports whether the question with an ID belongs to [Run.PlanLookups].
-func IsLookupsQuestion(id string) bool { return strings.HasPrefix(id, lookupsQuestion) }
-
 // completeList returns the names for the list of a service, given those that it has so far. If it needs a decision first,
 // it adds that to the plan and returns false. tried means that the list is a shadow already.
 func (r *Run) completeList(plan *Plan, row api.ServiceLookups, names []string, tried bool) (_ []string, complete bool) {
@@ -45,12 +42,7 @@ func (r *Run) completeList(plan *Plan, row api.ServiceLookups, names []string, t
 	q := r.Facts.listQuestion(row.Service, patterns)
 	q.Answer = r.Opts.Answers[q.ID]
 	if q.Answer != "" || len(patterns) > 0 {
-		if r.Opts.Only == RestrictLookups {
-			q = r.raise(plan, q)
-		} else {
-			plan.Questions = append(plan.Questions, q)
-		}
-		if q.Open() {
+		if q = r.raise(plan, q)[0]; q.Open() {
 			waitf("%s To allow all such names: %s; to allow only those seen so far: %s", q.Text,
 				terminal.Verbatim(r.listCommand(row.Service, q.Choices[0].Name)), terminal.Verbatim(r.listCommand(row.Service, listedChoice)))
 			return nil, false

@@ -54,7 +54,7 @@ func TestPlanLookups(t *testing.T) {
 			add("web-lookups", "shadow", c.shadow, "isolate: false, lookups: {names: [a.example]}")
 		}
 
-		r := &Run{Facts: now, Opts: &Options{Only: RestrictLookups, Selects: func(string) bool { return true }, Answers: proposal.Answers{}}}
+		r := &Run{Facts: now, Opts: &Options{Selects: func(string) bool { return true }, Answers: proposal.Answers{}}}
 		if c.answer != "" {
 			r.Opts.Answers["lookups:shop/web"] = c.answer
 		}

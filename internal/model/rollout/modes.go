@@ -65,26 +65,26 @@ func (r *Run) checkMode(ctx context.Context, s *Service) {
 			Commands: []string{command.NamespaceMode(namespace, api.ModeDefault).String()},
 		})
 	case r.Opts.Out == "" && !r.Facts.Team && !r.byPolicy(m):
-		if reason := r.Managed(ctx, api.ModeLabel{Namespace: namespace, Service: name, Mode: enforceMode}); reason != "" {
-			s.Block(nil, Blocker{Reason: reason, Commands: []string{r.WithFiles(namespace)}})
+		if reason := r.managed(ctx, api.ModeLabel{Namespace: namespace, Service: name, Mode: enforceMode}); reason != "" {
+			s.Block(nil, Blocker{Reason: reason, Commands: []string{r.withFiles(namespace)}})
 		}
 	}
 }
 
-// Managed explains why a live step must not set a mode of a Namespace, or returns "".
-func (r *Run) Managed(ctx context.Context, label api.ModeLabel) string {
+// managed explains why a live step must not set a mode of a Namespace, or returns "".
+func (r *Run) managed(ctx context.Context, label api.ModeLabel) string {
 	if r.Owners == nil {
 		return ""
 	}
 	if manager := r.Owners.ManagerOf(ctx, label); manager != "" {
 		return quote.Text(fmt.Sprintf("namespace %s is managed by %s, which would revert a live edit; "+
-			"write the steps to a folder of its repository", label.Namespace, manager))
+			"write the changes to a folder of its repository", label.Namespace, manager))
 	}
 	return ""
 }
 
-// WithFiles returns the command that writes the steps of one namespace to files.
-func (r *Run) WithFiles(namespace string) string {
+// withFiles returns the command that writes the steps of one namespace to files.
+func (r *Run) withFiles(namespace string) string {
 	other := r.within(command.Protect().In(namespace))
 	other.Opts.Out = "policies"
 	return other.Command().String()

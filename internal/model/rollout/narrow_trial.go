@@ -95,10 +95,10 @@ func (r *Run) planNarrowed(ctx context.Context, t *narrowTrial, busy map[string]
 		return plan, nil
 	case t.retracted || t.differsFrom(r.Opts.Answers):
 		plan.Waitf("", "your answer differs from the one that is being tried for %s; "+
-			"once its shadows are deleted, the next run applies it and asks the other questions again", r.Facts.list(t.services))
+			"once the policies that try it are deleted, the next run applies it and asks the other questions again", r.Facts.list(t.services))
 		return discard()
 	case slices.ContainsFunc(t.services, func(service string) bool { return busy[service] }):
-		plan.Waitf("", "the narrower policies of %s wait for the other steps of these services", r.Facts.list(t.services))
+		plan.Waitf("", "the narrower policies of %s wait for the other changes of these services", r.Facts.list(t.services))
 		return plan, nil
 	case changed != "":
 		plan.Waitf("", "%s has changed since a narrower version was tried; if it is still wide, the next run asks again", changed)
@@ -135,7 +135,7 @@ func (r *Run) planNarrowed(ctx context.Context, t *narrowTrial, busy map[string]
 			step.Removes = append(step.Removes, fmt.Sprintf("%s (%s)", exposure.Describe(r.Facts.Words, r.Facts.list(shadow.Selects), x), shadow.Key()))
 		}
 		if shadow.wide && !shadow.tries().Removes {
-			step.Risks = append(step.Risks, shadow.Key().String()+" still isolates future "+r.Facts.Words.Pod()+"s, which lose these permissions too")
+			step.Risks = append(step.Risks, shadow.Key().String()+" still restricts future "+r.Facts.Words.Pod()+"s, which lose these permissions too")
 		}
 	}
 	err = r.finishNarrowing(ctx, &plan, step, results[0].docs)
@@ -205,6 +205,12 @@ func (r *Run) finishNarrowing(ctx context.Context, plan *Plan, step *Step, edits
 		return nil
 	}
 
+	for _, service := range step.Services { // a step that enforces it says which directions stay open
+		open, stillOpen := r.openDirections(service, nil), r.openDirections(service, edits)
+		for _, other := range r.Report.Steps {
+			other.Scope = slices.DeleteFunc(other.Scope, func(s string) bool { return slices.Contains(open, s) && !slices.Contains(stillOpen, s) })
+		}
+	}
 	step.Risks = append(step.Risks, r.risks(p, Promote)...)
 	if r.Opts.Kubernetes && r.Opts.Out != "" && len(step.Change.Docs) > 1 && len(step.Adds) > 0 {
 		step.Risks = append(step.Risks, "kubectl and GitOps controllers write one policy at a time, so a call whose rule moves to another policy "+
@@ -241,7 +247,7 @@ func (r *Run) endangersOtherEngine(plan *Plan, step *Step) bool {
 		}
 	}
 	if r.Opts.Kubernetes {
-		step.Risks = append(step.Risks, "another engine that enforces NetworkPolicies would not see Bulkhead's policies, and deny their calls")
+		step.Risks = append(step.Risks, "if another engine enforces your NetworkPolicies, it may block calls that only Bulkhead's policies allow")
 	}
 	return false
 }

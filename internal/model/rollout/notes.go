@@ -15,6 +15,7 @@ type message struct {
 	standing bool
 	services []string
 
+	detail  bool // it is shown only on request
 	ignored bool // it is about an argument that has nothing to act on
 }
 
@@ -44,6 +45,12 @@ func (p *Plan) Remarkf(services []string, format string, args ...any) {
 	p.Remark(services, terminal.Textf(format, args...))
 }
 
+// Detailf is like [Plan.Notef], for a note that is shown only on request.
+func (p *Plan) Detailf(format string, args ...any) {
+	p.Notef(format, args...)
+	p.keep(message{text: terminal.Textf(format, args...), detail: true})
+}
+
 // Ignoref notes an argument that has nothing to act on. That is no reason to wait, because a script may pass the same
 // arguments to every project and in every run.
 func (p *Plan) Ignoref(format string, args ...any) {
@@ -70,25 +77,22 @@ func (r *Run) RiskText(risk string) terminal.Text {
 	return terminal.Textf("%s", risk).Quoting(r.verbatim...)
 }
 
-// IsNarrowing reports whether wide policies await an answer, or its steps.
-func (r *Run) IsNarrowing() bool {
-	return len(r.undecided) > 0 || slices.ContainsFunc(r.Report.Steps, func(s *Step) bool { return s.Action == TryNarrow }) ||
-		slices.ContainsFunc(r.Report.Waits, func(w Wait) bool { return w.Answer != "" })
-}
-
-// IsSettled reports whether a run has left neither a step nor a question.
-func (r *Run) IsSettled() bool {
-	return r.Report.Done && !slices.ContainsFunc(r.Report.Questions, api.Question.Open)
-}
-
-// IsBackground reports whether a note is shown only on request. A run has no memory, so what is new follows from its
-// steps. Once nothing else is left, the standing notes decide what comes next.
-func (r *Run) IsBackground(note string) bool {
-	m := r.Report.messages[note]
-	isNew := slices.ContainsFunc(r.Report.Steps, func(s *Step) bool {
-		return s.Action.completes() && intersect(s.Services, m.services)
-	})
-	return m.standing && !isNew && !r.Opts.Details && r.Opts.Only == "" && !r.IsSettled()
+// ShownNotes returns the notes to print, and counts the standing ones that it leaves out. A run has no memory, so what is
+// new follows from its steps. Once neither a step nor a question is left, the standing notes decide what comes next.
+func (r *Run) ShownNotes() (shown []string, more int) {
+	isSettled := r.Report.Done && !slices.ContainsFunc(r.Report.Questions, api.Question.Open)
+	for _, note := range r.Report.Notes {
+		m := r.Report.messages[note]
+		isNew := slices.ContainsFunc(r.Report.Steps, func(s *Step) bool { return s.Action.completes() && intersect(s.Services, m.services) })
+		switch {
+		case m.ignored || slices.Contains(shown, note) || (m.detail && !r.Opts.Details):
+		case m.standing && !isNew && !r.Opts.Details && len(r.Opts.Requested) == 0 && !isSettled:
+			more++
+		default:
+			shown = append(shown, note)
+		}
+	}
+	return shown, more
 }
 
 // Names returns the names of the services of a report.

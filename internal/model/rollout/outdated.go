@@ -21,7 +21,7 @@ func (r *Run) Outdated(step *Step, now *Facts) string {
 	for i, facts := range []*Facts{f, now} {
 		for _, p := range facts.Policies {
 			inStep := func(service string) bool { return slices.Contains(step.Services, service) }
-			if written[p.Key()] || (step.Action == Enforce && len(p.Selects) == 1 && inStep(p.Selects[0])) {
+			if written[p.Key()] || (step.Action == Enforce && !p.Shadow() && len(p.Selects) == 1 && inStep(p.Selects[0])) {
 				name := state.PolicyRef{Key: p.Key(), Shadow: p.Shadow()}.String()
 				both := versions[name]
 				both[i] = p.YAML

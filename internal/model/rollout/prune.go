@@ -74,7 +74,7 @@ func (r *Run) PlanPruning(ctx context.Context, now *Facts, isMissing func(namesp
 			return plan, "", err
 		}
 	}
-	if r.Opts.Only == Prune {
+	if slices.Contains(r.Opts.Requested, Prune) {
 		if r.Facts.Team {
 			plan.Remarkf(nil, "unused rules were not checked, because that needs access to the daemons")
 		}
@@ -97,11 +97,14 @@ func (r *Run) Withdrawal(ctx context.Context, p api.Patch) (*Step, error) {
 
 // PruneCommand returns the command that plans the same steps as [Run.PlanPruning].
 func (r *Run) PruneCommand() command.Command {
-	c := r.Opts.Scope.Flag("--prune")
+	return r.withIdle(r.Opts.Scope.Flag("--prune")).Out(r.Opts.Out)
+}
+
+func (r *Run) withIdle(c command.Command) command.Command {
 	if r.Opts.Idle > 0 && r.Opts.Idle != exposure.DefaultIdle {
-		c = c.Option("--idle", r.Opts.Idle.String())
+		return c.Option("--idle", r.Opts.Idle.String())
 	}
-	return c.Out(r.Opts.Out)
+	return c
 }
 
 // mayPrune reports whether a policy belongs to the run, and can be edited in the way that the run makes its changes.

@@ -1,7 +1,9 @@
 package rollout
 
 import (
+	"cmp"
 	"context"
+	"maps"
 	"slices"
 	"strings"
 
@@ -101,32 +103,48 @@ func (r *Run) reviseBeforeNarrowing(ctx context.Context, s *Service) error {
 	return err
 }
 
-// raiseAll raises the generator's questions about a service, and returns the required ones that remain open.
-func (r *Run) raiseAll(ctx context.Context, plan *Plan, service string) (required []api.Question, err error) {
-	questions, err := r.questionsOf(ctx, service)
-	for _, q := range questions {
-		raised := r.raise(plan, q)
-		if raised.Open() && raised.Required {
-			required = append(required, raised)
+// raiseAll raises the generator's questions that the policy of a service depends on, and returns the required ones that
+// remain open. An answer can lead to further questions.
+func (r *Run) raiseAll(ctx context.Context, plan *Plan, service string) ([]api.Question, error) {
+	namespace, _ := Split(service)
+	for {
+		p, err := r.propose(ctx, proposalKey{namespace: namespace})
+		questions := slices.DeleteFunc(slices.Clone(p.Questions), func(q api.Question) bool {
+			callsRange := proposal.IsAboutRange(q.ID) && r.Opts.Selects(q.Service) &&
+				slices.ContainsFunc(q.Evidence, func(c api.Connection) bool { return c.Client == service })
+			return q.Service != service && !callsRange
+		})
+
+		answers := len(r.Opts.Answers)
+		if questions = r.raise(plan, questions...); len(r.Opts.Answers) == answers {
+			return slices.DeleteFunc(questions, func(q api.Question) bool { return !q.Open() || !q.Required }), err
 		}
 	}
-	return required, err
 }
 
-// raise asks an open question if the user can be asked, and adds it to a plan. It returns it with its answer.
-func (r *Run) raise(plan *Plan, q api.Question) api.Question {
-	if i := slices.IndexFunc(plan.Questions, func(raised api.Question) bool { return raised.ID == q.ID }); i >= 0 {
-		return plan.Questions[i]
+// raise adds questions to a plan, and asks the new and open ones if the user can be asked. It returns all with their answers.
+func (r *Run) raise(plan *Plan, questions ...api.Question) (raised []api.Question) {
+	index := func(id string) int {
+		return slices.IndexFunc(plan.Questions, func(q api.Question) bool { return q.ID == id })
 	}
-	if q.Open() && r.Ask != nil {
-		q.Answer = r.Ask(q)
-		if q.Answer != "" {
-			r.Opts.Answers[q.ID] = q.Answer
-			clear(r.proposals) // they were generated without this answer
+	var answers proposal.Answers
+	open := slices.DeleteFunc(slices.Clone(questions), func(q api.Question) bool { return !q.Open() || index(q.ID) >= 0 })
+	if len(open) > 0 && r.Ask != nil {
+		answers = r.Ask(open)
+	}
+	if len(answers) > 0 {
+		maps.Copy(r.Opts.Answers, answers)
+		clear(r.proposals) // they were generated without these answers
+	}
+
+	for _, q := range questions {
+		if index(q.ID) < 0 {
+			q.Answer = cmp.Or(answers[q.ID], q.Answer)
+			plan.Questions = append(plan.Questions, q)
 		}
+		raised = append(raised, plan.Questions[index(q.ID)])
 	}
-	plan.Questions = append(plan.Questions, q)
-	return q
+	return raised
 }
 
 // AnswerCommand returns the command that answers a question.

@@ -18,22 +18,22 @@ import (
 func (r *Run) blockerFor(step *Step, service string, c api.Consequence) Blocker {
 	f := r.Facts
 	other, would := f.Words.Name(c.Service), impact.Describe(c, f.Words.End)
-	b := Blocker{Reason: "the step would also " + would}
+	b := Blocker{Reason: "the change would also " + would}
 
 	switch c.Kind {
 	case breaks:
 		if step.Action == Narrow {
 			c.Cause = "only the wider rules allow it"
 		}
-		return Blocker{Risk: RiskBreaks, Reason: "the step would " + would + ": " + c.Cause, Commands: r.breakRemedies(step, *c.Call), Edge: *c.Call}
+		return Blocker{Risk: RiskBreaks, Reason: "the change would " + would + ": " + c.Cause, Commands: r.breakRemedies(step, *c.Call), Edge: *c.Call}
 	case breaksPlanned:
-		b = Blocker{Risk: RiskBreaks, Reason: "the step would " + would + ": " + c.Cause}
+		b = Blocker{Risk: RiskBreaks, Reason: "the change would " + would + ": " + c.Cause}
 		if r.Opts.Out != "" { // a preview has only the files of its step
 			b.Reason += "; if your files have its rule, apply them first"
 		}
 		b.Commands = []string{r.decision(command.Allow, *c.Call), r.decision(command.Deny, *c.Call)}
 	case breaksLookup:
-		return Blocker{Risk: RiskBreaks, Reason: "the step would " + quote.Text(would), Commands: r.lookupRemedies(step, *c.Call)}
+		return Blocker{Risk: RiskBreaks, Reason: "the change would " + quote.Text(would), Commands: r.lookupRemedies(step, *c.Call)}
 	case incomplete:
 		return Blocker{Risk: RiskIncomplete, Reason: "the preview is incomplete: " + c.Cause}
 	case liftsDenial:
@@ -54,7 +54,7 @@ func (r *Run) blockerFor(step *Step, service string, c api.Consequence) Blocker 
 		if b.IfGone = f.isStopped(service); b.IfGone {
 			b.Commands = []string{command.ForgetFlows(f.Words.Name(service)).String()}
 		} else if !r.Opts.Selects(c.Service) {
-			b.Commands = []string{r.within(command.Protect(f.Words.Name(service), other)).repeating(step).String()}
+			b.Commands = []string{r.within(command.Protect(f.Words.Name(service), other)).Command().String()}
 		}
 	case endsIsolation, api.ConsequenceOpensLookups, api.ConsequenceOpensNode:
 		b.Reason += ", because it deletes " + c.Cause + "; answer " + narrowChoice + " instead, which keeps that policy"
@@ -96,21 +96,6 @@ func (r *Run) lookupRemedies(step *Step, e api.Edge) []string {
 		return []string{allow.String(), command.Deny(lookup).Out(r.Opts.Out).String()}
 	}
 	return []string{allow.Flag("--future").String()} // a rule that the step removes allows it now
-}
-
-// repeating returns the command that plans a step again.
-func (r *Run) repeating(step *Step) command.Command {
-	switch step.Action {
-	case Prune:
-		return r.PruneCommand().Option("--accept", r.acceptValue())
-	case RestrictLookups:
-		return r.Command().Flag("--lookups")
-	case CloseNode:
-		return r.Command().Flag("--close-node")
-	case Close:
-		return r.Command().Flag("--close")
-	}
-	return r.Command()
 }
 
 // within returns a copy of the run whose commands have another scope.

@@ -7,7 +7,8 @@
 //   - facts.go reads the facts;
 //   - assess.go derives the stage and the next action of each service, and questions.go asks what evidence cannot decide;
 //   - steps.go builds a step for each action, whose intent is a row of actions.go;
-//   - judge.go previews the step, and holds it back for any other consequence, which remedies.go turns into a blocker.
+//   - judge.go previews the step, and holds it back for any other consequence, which remedies.go turns into a blocker;
+//   - batch.go joins the steps that block nothing into one change, and the others into a second.
 //
 // It keeps no state between runs, so a rollout can be interrupted or mixed with other commands.
 package rollout
@@ -41,6 +42,8 @@ type Report struct {
 	Pairs    *api.ServicePairs `json:"pairs,omitempty"` // nil if exposure was not measured
 	Next     string            `json:"next,omitempty"`  // the command that continues
 	Error    string            `json:"error,omitempty"` // why the run stopped midway
+
+	onHost []string // the display names of the selected services that use the host's network
 }
 
 // NewReport returns a report without services and steps.
@@ -74,7 +77,8 @@ type Blocker struct {
 	state    string // the protection status of an enforced service that it blocks, unless that is open
 	verbatim string // the part of the reason that is a command, or may contain one
 
-	silent bool // the service has no connections
+	silent    bool // the service has no connections
+	confirmed bool // its step states the risk, and the user's confirmation accepts it
 }
 
 // The risks that a user can accept.
@@ -130,7 +134,7 @@ const (
 	Recorded State = "recorded"
 )
 
-// Step is one change, for all services that are ready for it.
+// Step is one action, for all services that are ready for it.
 type Step struct {
 	Action   Action             `json:"action"`
 	State    State              `json:"state"`
@@ -144,16 +148,19 @@ type Step struct {
 	Risks    []string           `json:"risks,omitempty"`
 	Until    *time.Time         `json:"until,omitempty"`  // the end of a trial
 	Scope    []string           `json:"scope,omitempty"`  // what a trial opens, or what stays open
-	Undo     string             `json:"undo,omitempty"`   // a command
+	Undo     string             `json:"undo,omitempty"`   // a command; it reverts all steps that have it
 	Delete   string             `json:"delete,omitempty"` // the command that deletes the policies which the step has removed from files
 
 	Consequences []api.Consequence `json:"consequences,omitempty"` // each is intended or accepted
 
 	EndsRefused bool `json:"-"` // it removes the permission of a call that the user has refused
 
+	Application string `json:"-"` // the namespace or project that it closes
+
 	Change  Change           `json:"-"`
 	Shadows []api.PolicyName `json:"-"` // to delete with it
 
+	closes    []string                   // the services of that application
 	settles   []string                   // the IDs of the questions about excess that it implements
 	generated map[string][]Document      // the policies of each service
 	expects   func(api.Consequence) bool // what this step intends beyond its action; may be nil
@@ -163,6 +170,16 @@ type Step struct {
 
 // Taken reports whether the step has changed the active policies or modes.
 func (s *Step) Taken() bool { return s.State == Applied || s.State == Recorded }
+
+// Blocks reports whether the step can block a call that passes now. One that only records the answer keep cannot.
+func (s *Step) Blocks() bool {
+	return actions[s.Action].blocks && (s.Action != Revise || len(s.settles) == 0)
+}
+
+// Tries reports whether the step applies policies that only raise alerts, so that another one must follow.
+func (s *Step) Tries() bool {
+	return slices.Contains([]Action{Try, TryShadow, TryNarrow, TryLookups, TryNode}, s.Action)
+}
 
 // HasBlocker reports whether any service has a blocker that matches.
 func (r *Report) HasBlocker(matches func(Blocker) bool) bool {
@@ -185,7 +202,7 @@ func (s *Service) State() string {
 
 // Block records a blocker, unless it is a risk that is accepted for this or all services.
 func (s *Service) Block(accept []string, b Blocker) {
-	if accepts(accept, b.Risk, s.Name) {
+	if b.confirmed || accepts(accept, b.Risk, s.Name) {
 		s.Accepted = append(s.Accepted, b)
 		return
 	}

@@ -22,11 +22,13 @@ type Options struct {
 
 	Accept []string      // RISK or RISK:SERVICE
 	Yes    bool          // take the steps without confirmation
-	Close  bool          // close the namespace without an offer
+	Close  bool          // also close the namespace
 	Out    string        // write files to this directory instead of applying
-	Only   Action        // take only this offered step
 	DryRun bool          // only print the plan
 	Idle   time.Duration // after which a permission counts as unused; 0: never
+
+	Requested []Action // the optional steps besides Close; without Close, the run takes no others
+	Attended  bool     // a user confirms each change
 
 	Answers proposal.Answers // to questions, by their ID
 	Details bool             // print every rule of a step with its evidence
@@ -52,8 +54,8 @@ type Run struct {
 
 	Advisor Advisor
 	Owners  Owners // nil if the run may change every object
-	// Ask returns the user's choice, or "" to decide later. It is nil if the user cannot be asked.
-	Ask func(api.Question) string
+	// Ask returns the user's choices for some of the questions about one service. It is nil if the user cannot be asked.
+	Ask func([]api.Question) proposal.Answers
 
 	Written proposal.Answers // the answers recorded in the files of the output directory
 
@@ -88,7 +90,6 @@ func (r *Run) Plan(ctx context.Context) error {
 		r.Report.Add(plan)
 	}
 	r.noteSideEffects(ctx)
-	r.noteSystemNamespace()
 	return nil
 }
 
@@ -104,7 +105,7 @@ func (r *Run) Advance(step *Step) {
 	}
 
 	for _, m := range r.Facts.Modes {
-		closesIt := step.Action == Close && len(m.Isolated) == 1 && len(r.Facts.Own(m.Service)) > 0 && r.Opts.Selects(m.Service)
+		closesIt := slices.Contains(step.closes, m.Service) && len(m.Isolated) == 1 && len(r.Facts.Own(m.Service)) > 0
 		if closesIt || step.Action == Narrow && slices.Contains(step.Services, m.Service) {
 			outdated := r.Facts.enforcedNotes(m)
 			r.Report.Notes = slices.DeleteFunc(r.Report.Notes, func(note string) bool {
@@ -114,7 +115,7 @@ func (r *Run) Advance(step *Step) {
 	}
 
 	for _, s := range r.Report.Services {
-		if step.Action == Close {
+		if slices.Contains(step.closes, s.Name) {
 			s.Stage = Enforced
 			s.Mode = enforceMode
 			s.Blockers = nil
@@ -143,12 +144,9 @@ var nextAfterEdit = map[Stage]Action{Learning: Try, Alert: Enforce}
 func (r *Run) Conclude() {
 	r.accountForAnswers()
 
-	planned := slices.ContainsFunc(r.Report.Steps, func(s *Step) bool {
-		optional := s.Action == EndTrial || (s.Action == Close && !r.Opts.Close)
-		return s.State == Planned && !optional && s.Patch == ""
-	})
-	continues := slices.ContainsFunc(r.Report.Steps, func(s *Step) bool { return s.State == Written || s.Action == TryNarrow })
-	cannotClose := r.Opts.Close && ((r.Facts.Team && !r.Facts.CarriesModes() && !r.Closed()) || len(r.KeptOpenBy()) > 0)
+	planned := slices.ContainsFunc(r.Report.Steps, func(s *Step) bool { return s.State == Planned && s.Action != EndTrial && s.Patch == "" })
+	continues := slices.ContainsFunc(r.Report.Steps, func(s *Step) bool { return s.State == Written || s.Tries() })
+	cannotClose := r.Opts.Close && ((r.Facts.Team && !r.Facts.CarriesModes() && !r.closed()) || len(r.keptOpenBy()) > 0)
 	stepsRemain := planned || continues || cannotClose
 	unprotected := slices.ContainsFunc(r.Report.Services, func(s *Service) bool { return !s.Protected() || len(s.Narrowing) > 0 })
 	r.Report.Done = !stepsRemain && !unprotected && len(r.Report.Waits) == 0
@@ -169,6 +167,12 @@ func (r *Run) Command() command.Command {
 	c := r.Opts.Scope.Out(r.Opts.Out).Option("--accept", r.acceptValue())
 	for _, answer := range r.pendingAnswers().List() {
 		c = c.Option("--answer", r.Facts.showID(answer))
+	}
+	for _, action := range r.Opts.Requested {
+		c = c.Flag("--" + string(action))
+	}
+	if slices.Contains(r.Opts.Requested, Prune) {
+		c = r.withIdle(c)
 	}
 	if r.Opts.Close {
 		c = c.Flag("--close")

@@ -151,7 +151,7 @@ func (f *Facts) onlySetsMode(service string, action Action) bool {
 
 // silentReason returns the reason of the blocker for a service without connections.
 func (f *Facts) silentReason() string {
-	return "it has no connections to generate a policy from; closing the " + f.Words.Namespace() + " isolates it"
+	return "it has no calls to generate a policy from; closing the " + f.Words.Namespace() + " blocks all of its calls"
 }
 
 // planStep previews an action for the services that are ready for it, and drops services until the rest is safe.

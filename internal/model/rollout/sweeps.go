@@ -3,7 +3,7 @@ package rollout
 import (
 	"cmp"
 	"context"
-	"encoding/json"
+	"slices"
 	"strings"
 	"time"
 
@@ -19,16 +19,8 @@ func (f *Facts) loadSweeps(ctx context.Context, c Source) error {
 	if len(f.Review.Denied)+len(f.Review.Alerted) == 0 {
 		return nil
 	}
-	list, err := c.Alerts(ctx, string(alert.PortScan), 0)
-	for _, raw := range list {
-		var a alert.Alert
-		if err := json.Unmarshal(raw, &a); err != nil {
-			return err
-		}
-		if a.Details != nil && a.Details.Sweep {
-			f.sweeps = append(f.sweeps, a)
-		}
-	}
+	list, err := alertsOf(ctx, c, alert.PortScan)
+	f.sweeps = slices.DeleteFunc(list, func(a alert.Alert) bool { return !a.Details.Sweep })
 	return err
 }
 

@@ -10,6 +10,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/count"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
+	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
 // maxListed is the number of names in a sentence. The table has all of them.
@@ -52,6 +53,14 @@ func (r *Run) acceptValue() string {
 
 func (f *Facts) describe(e api.HeldEdge) string {
 	return f.edgeText(e.Edge) + " needs a decision: " + e.Reason
+}
+
+// toOrFrom returns the word that describes the calls in a direction, as in "the calls to shop/db".
+func toOrFrom(direction string) string {
+	if direction == policy.Ingress.String() {
+		return "to"
+	}
+	return "from"
 }
 
 func portOf(protocol string, port uint16) string {

@@ -24,7 +24,10 @@ func (r *Run) TrialStep(until time.Time) (*Step, error) {
 		if err != nil {
 			return nil, err
 		}
-		t = trial.Trial{Service: service, Until: until, ClusterWide: !r.Facts.Team}
+		t = trial.Trial{Service: service, Until: until, ClusterWide: !r.Facts.Team, Clients: true}
+		if t.Clients = r.Facts.needsClients(t); t.Clients {
+			step.Scope = append(step.Scope, r.Facts.Words.Service(service)+" is new, so it may also be called on all ports, even from outside")
+		}
 		policies := t.Policies()
 
 		known := slices.ContainsFunc(r.Facts.Modes, func(m api.ServiceMode) bool { return m.Service == service.String() })
@@ -48,11 +51,27 @@ func (r *Run) TrialStep(until time.Time) (*Step, error) {
 	return step, nil
 }
 
+func (f *Facts) isInTrial(service string) bool {
+	return slices.ContainsFunc(f.Trials, func(p api.Policy) bool { return p.Trial == service && p.Expires != nil })
+}
+
+// needsClients reports whether a trial must also cover the calls to its service, because no policy was written for those.
+// A trial that replaces such a one does so too, or the earlier policies would outlast it.
+func (f *Facts) needsClients(t trial.Trial) bool {
+	service, policies := t.Service.String(), t.Policies()
+	isReplaced := func(p api.Policy) bool {
+		return p.Expires != nil && ActivePolicy{Policy: p}.Key() == policies[len(policies)-1].Key()
+	}
+	wasCalled := slices.ContainsFunc(f.Graph.Edges, func(e api.Edge) bool { return e.Server == service && e.Count > 0 })
+	isNew := len(f.Own(service)) == 0 && (f.isOpen(service, policy.Ingress) || !wasCalled)
+	return isNew || slices.ContainsFunc(f.Trials, isReplaced)
+}
+
 // trialScope describes what a trial of some services opens, and what it leaves closed.
 func (f *Facts) trialScope(t trial.Trial, services []string) []string {
-	servers := "any workload of any " + f.Words.Namespace()
+	servers := "any service"
 	if !t.ClusterWide {
-		servers = "any workload of their own namespace, other workloads that admit them,"
+		servers = "any service of their own namespace, other services that admit them,"
 	}
 	out := []string{
 		"these services may call " + servers + " and any address, on all ports",

@@ -87,12 +87,12 @@ func (r *Run) waitingJobs(p *ActivePolicy) (out []string) {
 }
 
 func (r *Run) wideChoices() []api.Choice {
-	trial := "are first tried as shadows"
+	trial := "only raise alerts at first"
 	if r.Opts.Out != "" {
 		trial = "are in force as soon as the files are applied"
 	}
 	return []api.Choice{
-		{Name: narrowChoice, Effect: "replace these rules by generated ones, which " + trial},
+		{Name: narrowChoice, Effect: "replace these rules by the calls that were seen; the new rules " + trial},
 		{Name: exposure.Keep, Effect: "keep them, and do not ask again"},
 	}
 }
@@ -103,7 +103,7 @@ func (w *wideness) askAboutService(service string, words directory.Words, choice
 		text += fmt.Sprintf(" %s allows: %s.", policy.Key(x.PolicyName), partsText(x))
 	}
 	for _, d := range w.open {
-		text += fmt.Sprintf(" No policy isolates its %s.", d)
+		text += fmt.Sprintf(" No policy restricts the calls %s it.", toOrFrom(d.String()))
 	}
 	w.Question = api.Question{ID: exposure.ServiceQuestion(service), Service: service, Text: text, Choices: choices}
 }
@@ -117,7 +117,7 @@ func (f *Facts) sharedWideness(p *ActivePolicy, x api.PolicyExcess, choices []ap
 		Choices: choices,
 	}
 	if len(x.Parts) == len(policytext.Parts(slices.Concat(p.parsed.Spec.Ingress, p.parsed.Spec.Egress)...)) {
-		remove := api.Choice{Name: removeChoice, Effect: "like narrow, and delete the policy, so that it no longer isolates future " + f.Words.Pod() + "s"}
+		remove := api.Choice{Name: removeChoice, Effect: "like narrow, and delete the policy, so that it no longer restricts future " + f.Words.Pod() + "s"}
 		w.Choices = append(slices.Clip(w.Choices), remove)
 	}
 	return w
@@ -149,7 +149,7 @@ func (r *Run) decideWide(ctx context.Context, plan *Plan) (questions []api.Quest
 		if w.Answer == "" && slices.ContainsFunc(w.services, func(service string) bool { return updated[service] }) {
 			continue
 		}
-		if w.Question = r.raise(plan, w.Question); w.Answer == "" {
+		if w.Question = r.raise(plan, w.Question)[0]; w.Answer == "" {
 			r.undecided = ordered.Union(r.undecided, w.services)
 			continue
 		}
@@ -206,7 +206,9 @@ func (r *Run) planWide(ctx context.Context) (plan Plan, err error) {
 	}
 	for _, step := range r.Report.Steps {
 		for _, service := range step.Services {
-			busy[service] = busy[service] || len(step.Change.Docs) > 0
+			// The first policies of other services need not cost a user another run. Scripts keep their sequence of steps.
+			onlyMode := r.Opts.Attended && step.Action == Try && len(step.generated[service]) == 0 && !r.byPolicy(r.Facts.ModeOf(service))
+			busy[service] = busy[service] || (len(step.Change.Docs) > 0 && !onlyMode)
 		}
 	}
 	for _, t := range r.trials {
@@ -221,7 +223,7 @@ func (r *Run) planWide(ctx context.Context) (plan Plan, err error) {
 	for _, w := range r.wide {
 		switch {
 		case slices.ContainsFunc(w.services, func(service string) bool { return busy[service] }):
-			plan.Waitf(w.ID, "the answer to %s waits for the other steps of its services", r.Facts.question(w.ID))
+			plan.Waitf(w.ID, "the answer to %s waits for the other changes of its services", r.Facts.question(w.ID))
 		case w.Answer == exposure.Keep:
 			kept = append(kept, w)
 		default:
@@ -268,8 +270,8 @@ func (r *Run) planKeep(ctx context.Context, list []*wideness) (plan Plan, err er
 	return plan, nil
 }
 
-// KeptOpenBy returns the policies that give the future pods of the run's namespace or project excess.
-func (r *Run) KeptOpenBy() (names []string) {
+// keptOpenBy returns the policies that give the future pods of the run's namespace or project excess.
+func (r *Run) keptOpenBy() (names []string) {
 	for _, x := range r.exposure.Policies {
 		p := r.Facts.active(policy.Key(x.PolicyName))
 		isWide := slices.ContainsFunc(x.Parts, func(part api.ExcessPart) bool { return part.Wide })

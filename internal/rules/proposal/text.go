@@ -7,38 +7,21 @@ import (
 	"strings"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
-	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
 )
 
 // listOrder has the values of api.ProposedRule.Basis in the order in which Describe lists the rules.
 var listOrder = []string{api.BasisWider, api.BasisAccepted, api.BasisInferred, api.BasisClosed, api.BasisObserved}
 
-// Describe returns lines that list what rules do beyond allowing the observed traffic. Wider and accepted rules get a
-// line each. Inferred rules and closed directions are grouped by their reason, and abridged reports whether that has
-// left out peers and ports. With details, every rule gets a line, followed by its evidence.
-func Describe(rules []api.ProposedRule, details bool) (lines []string, abridged bool) {
+// Describe returns a line for each rule, followed by its evidence.
+func Describe(rules []api.ProposedRule) (lines []string) {
 	for _, basis := range listOrder {
-		selected := slices.DeleteFunc(slices.Clone(rules), func(r api.ProposedRule) bool { return r.Basis != basis })
-		switch {
-		case details:
-			for _, r := range selected {
-				lines = append(lines, basis+": "+Line(r))
-				lines = append(lines, evidence(r)...)
-			}
-		case basis == api.BasisWider || basis == api.BasisAccepted:
-			for _, r := range selected {
-				if line := basis + ": " + Line(r); !slices.Contains(lines, line) { // both ends may have a rule for one connection
-					lines = append(lines, line)
-				}
-			}
-		case basis != api.BasisObserved:
-			lines = append(lines, grouped(selected)...)
-			if basis == api.BasisInferred && len(selected) > 0 {
-				abridged = true
+		for _, r := range rules {
+			if r.Basis == basis {
+				lines = append(append(lines, basis+": "+Line(r)), evidence(r)...)
 			}
 		}
 	}
-	return lines, abridged
+	return lines
 }
 
 // Line describes one rule, as in "every pod → shop/collector TCP/4317. Most services call it, so every pod may."
@@ -70,34 +53,6 @@ func evidence(r api.ProposedRule) (lines []string) {
 		lines = append(lines, fmt.Sprintf("  because of %s → %s %s/%d", c.Client, c.Server, c.Protocol, c.Port))
 	}
 	return lines
-}
-
-// grouped returns one line for each reason of rules with the same basis.
-func grouped(rules []api.ProposedRule) (lines []string) {
-	var firstOfGroup []api.ProposedRule
-	services := map[string][]string{}
-	for _, r := range rules {
-		group := groupOf(r)
-		if services[group] == nil {
-			firstOfGroup = append(firstOfGroup, r)
-		}
-		services[group] = append(services[group], r.Service)
-	}
-	for _, r := range firstOfGroup {
-		names := strings.Join(ordered.Union(services[groupOf(r)]), ", ")
-		if r.Basis == api.BasisClosed {
-			names = r.Direction + " of " + names
-		}
-		lines = append(lines, fmt.Sprintf("%s: %s. %s", r.Basis, names, r.Text))
-	}
-	return lines
-}
-
-func groupOf(r api.ProposedRule) string {
-	if r.Basis == api.BasisClosed {
-		return r.Direction + r.Text
-	}
-	return r.Text
 }
 
 // Flag returns the argument that answers a question, with all of its choices.

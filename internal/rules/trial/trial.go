@@ -2,8 +2,9 @@
 // policies deny.
 //
 // A trial consists of two ordinary policies whose only rule expires: one opens the egress of the service, and one opens
-// the ingress of its servers. It therefore needs no state or timer of its own, and Kubernetes RBAC decides who may start
-// one. The policies isolate nothing and have the last priority of their kind, so Deny rules take precedence.
+// the ingress of its servers. A new service has two more for its clients. A trial therefore needs no state or timer of its
+// own, and Kubernetes RBAC decides who may start one. The policies isolate nothing and have the last priority of their kind,
+// so Deny rules take precedence.
 package trial
 
 import (
@@ -33,6 +34,7 @@ type Trial struct {
 	Job         string // if set, the trial covers only the pods of this Job
 	Until       time.Time
 	ClusterWide bool // servers in all namespaces admit the service, not only those in its own
+	Clients     bool // the service may also be called
 }
 
 // jobLabel names the Job of a pod in every version of Kubernetes.
@@ -45,12 +47,12 @@ const jobLabel = "job-name"
 func (t Trial) AsJob() (job Trial, ok bool) {
 	name := t.Service.Name
 	job = t
-	job.Job = name
+	job.Job, job.Clients = name, false
 	job.Service = identity.ServiceOfPod(t.Service.Namespace, name, identity.Owner{Kind: "Job", Name: name}, nil, nil)
 	return job, job.Service != t.Service && identity.LabelValue(name) == name
 }
 
-// Policies returns the policy for the service and the policy for its servers.
+// Policies returns the policies for both ends of the calls from the service, and then those for the calls to it.
 func (t Trial) Policies() []policy.Policy {
 	pods := metav1.LabelSelector{MatchLabels: map[string]string{identity.ServiceLabel: identity.LabelValue(t.Service.Name)}}
 	if t.Job != "" {
@@ -64,9 +66,20 @@ func (t Trial) Policies() []policy.Policy {
 	client.Spec.Egress = []policy.Rule{rule}
 
 	servers := t.newPolicy("servers", &metav1.LabelSelector{})
-	rule.Peers = []policy.Peer{{PodSelector: &pods, NamespaceSelector: namespace}}
-	servers.Spec.Ingress = []policy.Rule{rule}
-	return []policy.Policy{client, servers}
+	withService := rule
+	withService.Peers = []policy.Peer{{PodSelector: &pods, NamespaceSelector: namespace}}
+	servers.Spec.Ingress = []policy.Rule{withService}
+	if !t.Clients {
+		return []policy.Policy{client, servers}
+	}
+
+	server := t.newPolicy("server", namespace)
+	server.Spec.PodSelector = pods
+	server.Spec.Ingress = []policy.Rule{rule}
+
+	clients := t.newPolicy("clients", &metav1.LabelSelector{})
+	clients.Spec.Egress = []policy.Rule{withService}
+	return []policy.Policy{client, servers, server, clients}
 }
 
 // newPolicy returns a policy without rules. namespaces applies only to a cluster-wide trial.

@@ -1,0 +1,73 @@
+package rollout
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/alert"
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// alertsOf returns the alerts of a kind that have details.
+func alertsOf(ctx context.Context, c Source, kind alert.Kind) (out []alert.Alert, _ error) {
+	list, err := c.Alerts(ctx, string(kind), 0)
+	for _, raw := range list {
+		var a alert.Alert
+		if err := json.Unmarshal(raw, &a); err != nil {
+			return nil, err
+		}
+		if a.Details != nil {
+			out = append(out, a)
+		}
+	}
+	return out, err
+}
+
+// loadDropped reads the denials that are neither acknowledged nor muted, if a service may be enforced next.
+func (f *Facts) loadDropped(ctx context.Context, c Source) error {
+	if !slices.ContainsFunc(f.Modes, func(m api.ServiceMode) bool { return m.Mode == alertMode }) {
+		return nil
+	}
+	list, err := alertsOf(ctx, c, alert.DeniedBy)
+	f.dropped = slices.DeleteFunc(list, func(a alert.Alert) bool { return !a.Details.Acked.IsZero() || a.Details.Muted.After(time.Now()) })
+	return err
+}
+
+// openAlerts returns a blocker for each open alert about packets from or to a service that only mode alert lets pass, and
+// that no preview has.
+func (f *Facts) openAlerts(service string) (out []Blocker) {
+	for _, a := range f.dropped {
+		for _, e := range a.Details.Edges {
+			client := cmp.Or(e.Client, a.Client.Service)
+			if e.Verdict == policy.Alert && e.Passed.IsZero() && (client == service || e.Server == service) && f.isOnlyInAlert(client, e) {
+				show := command.ShowAlert(a.ID).String()
+				out = append(out, Blocker{
+					Risk:     RiskBreaks,
+					Reason:   "an alert is open: " + quote.Text(e.Reason) + "; see: " + show,
+					Commands: []string{command.AckAlert(a.ID).String()},
+					verbatim: show,
+				})
+			}
+		}
+	}
+	return out
+}
+
+// isOnlyInAlert reports whether the learned calls lack what an edge of an alert describes. A UDP reply has no port, and is
+// no call. A call to an address whose DNS response has expired is learned under its name, which the policy allows.
+func (f *Facts) isOnlyInAlert(client string, e alert.Edge) bool {
+	if _, err := netip.ParseAddr(e.Server); err != nil || e.Name != "" || e.Protocol == identity.AnyProtocol {
+		return e.Protocol == identity.AnyProtocol
+	}
+	return !slices.ContainsFunc(slices.Concat(f.Review.Held, f.Review.Alerted, f.Review.Denied), func(h api.HeldEdge) bool {
+		return h.Client == client && h.Protocol == e.Protocol.String() && h.Port == e.Port
+	})
+}
