@@ -174,7 +174,7 @@ func TestTranscriptOfSevenServices(t *testing.T) {
 	s.work(sevenServices)
 	x.enter(x.next(out))
 
-	x.limit(2, 7, 680)
+	x.limit(2, 7, 700)
 	s.work(sevenServices)
 	s.expect(false, call{"shop/web", "shop/db", 5432}, call{"shop/cart", "203.0.113.7", 443}, call{"203.0.113.7", "shop/db", 5432})
 }
@@ -194,7 +194,7 @@ func TestTranscriptOfTwoNamespaces(t *testing.T) {
 	s.work(calls)
 	x.enter(x.next(out))
 
-	x.limit(2, 4, 400)
+	x.limit(2, 4, 450)
 	s.work(calls)
 	s.expect(false, call{"shop/web", "shop/db", 5432}, call{"shop/web", "shop/cache", 6379})
 }
