@@ -16,7 +16,7 @@ import (
 // marked as hidden, so that completion, suggestions, the man pages and the reference still have them.
 var mainCommands = map[string][]string{
 	"": {
-		"protect", "exposure", "alerts", "explain", "allow", "deny", "undo", "quarantine", "mode", "graph", "ui",
+		"protect", "exposure", "alerts", "explain", "allow", "deny", "undo", "quarantine", "mode", "flows", "graph", "ui",
 		"policy", "status", "doctor",
 	},
 	"alerts": {"show", "ack", "mute"},
@@ -72,7 +72,7 @@ func printShortHelp(w io.Writer, cmd *cobra.Command, names []string) {
 	for _, name := range commonFlags {
 		flags.AddFlag(cmd.Root().PersistentFlags().Lookup(name))
 	}
-	fmt.Fprintf(w, "\nFlags:\n%s", flags.FlagUsages())
+	fmt.Fprintf(w, "Flags:\n%s", flags.FlagUsages())
 	fmt.Fprintf(w, "See \"%s help all\" for more commands, and \"help flags\" for more flags.\n", program)
 }
 
