@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"encoding/json"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -42,6 +43,8 @@ func (p partial) Policies(ctx context.Context) ([]api.Policy, error) {
 		YAML: "apiVersion: networking.k8s.io/v1\nkind: NetworkPolicy\nmetadata: {name: db, namespace: shop}\n" +
 			"spec: {podSelector: {matchLabels: {app: db}}, ingress: [{from: [{podSelector: {matchLabels: {app: web}}}], ports: [{port: 5432}]}]}\n"}}, nil
 }
+
+func (partial) Alerts(context.Context, string, int) ([]json.RawMessage, error) { return nil, nil }
 
 func (partial) Trace(context.Context, api.TraceRequest) (api.Trace, error) {
 	return api.Trace{Outcome: api.FatePass, Agrees: true, Missing: lostNode}, nil

@@ -58,7 +58,7 @@ func endOutages(w *workstation) {
 		w.awaitTraffic("outage", "web", "db", true)
 		w.run(fmt.Sprintf(signal, cluster, node, "CONT"))
 		w.await(fmt.Sprintf("kubectl bulkhead alerts --kind daemon-down -o wide | grep 'daemon of node%d'", node), "admin removed all rules")
-		w.await("kubectl bulkhead status", "EMERGENCY", "2 nodes alive")
+		w.await("kubectl bulkhead status --details", "EMERGENCY", "2 nodes alive")
 		w.run(p.enforce)
 		w.awaitTraffic("outage", "web", "db", false)
 	}
@@ -83,7 +83,7 @@ func endOutages(w *workstation) {
 	w.await("kubectl bulkhead alerts --kind daemon-down -o wide", "refused: outage/late")
 	w.run("kubectl bulkhead audit --node "+down, "without the daemon")
 	w.awaitTraffic("outage", "late", "db", true)
-	w.await("kubectl bulkhead status", "EMERGENCY", "2 nodes alive") // a lift fails unless it reaches both
+	w.await("kubectl bulkhead status --details", "EMERGENCY", "2 nodes alive") // a lift fails unless it reaches both
 	w.run(p.enforce)
 	w.awaitTraffic("outage", "late", "db", false)
 	w.awaitTraffic("outage", "api", "db", true)

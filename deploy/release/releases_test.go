@@ -156,7 +156,7 @@ func endTrial(w *workstation, out string) {
 }
 
 // awaitConfirmed waits until every node has applied the policies that the queried one knows.
-func awaitConfirmed(w *workstation) { w.await("kubectl bulkhead status", " 0 unconfirmed") }
+func awaitConfirmed(w *workstation) { w.await("kubectl bulkhead status --details", " 0 unconfirmed") }
 
 // runRestore opens a Job's calls once, and keeps none.
 func runRestore(w *workstation) {

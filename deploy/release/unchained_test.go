@@ -37,7 +37,7 @@ func TestBesideExclusiveBPFNetwork(t *testing.T) {
 	t.Cleanup(func() { uninstall(admin) })
 	awaitRollout(t)
 	admin.await("kubectl bulkhead doctor", "warn  attachment NRI: new pods start open while the daemon is down", "another program keeps removing it")
-	admin.run("kubectl bulkhead status", "attachment NRI: new pods start open while the daemon is down\n")
+	admin.run("kubectl bulkhead status --details", "attachment NRI: new pods start open while the daemon is down\n")
 
 	t.Run("quick start", func(t *testing.T) { followQuickStart(admin.in(t)) })
 	t.Run("first packets", func(t *testing.T) { countFirstPackets(admin.in(t)) })

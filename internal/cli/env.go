@@ -58,8 +58,9 @@ type Env struct {
 	progress      *terminal.Progress // nil unless Err is a terminal
 
 	// commands maps the name of a command, such as "status", to the text that replaces "bulkhead status" in messages.
-	// It is nil if messages are not rewritten. See adaptSuggestions.
+	// It is nil if they need no change. See adaptSuggestions.
 	commands map[string]string
+	everyday *everyday // nil for other commands
 
 	command   string // path of the running command, such as "bulkhead policy lint"
 	StdinArgs string // arguments that make the command read stdin, for hints; empty means "-f -"

@@ -81,11 +81,21 @@ func (env *Env) namesHost(name string) bool {
 func (env *Env) Subjects(given []string) []string {
 	out := slices.Clone(given)
 	for i, subject := range out {
-		if server, _, _ := strings.Cut(subject, ":"); strings.Contains(server, "/") {
-			out[i] = env.Qualified(server) + subject[len(server):]
+		if server, _, _ := strings.Cut(subject, ":"); strings.Contains(server, "/") || env.isBareService(server) {
+			out[i] = env.Qualified(Qualified(server)) + subject[len(server):]
 		}
 	}
 	return out
+}
+
+// isBareService reports whether a name is that of a container without a project, as an everyday command prints it.
+func (env *Env) isBareService(name string) bool {
+	if env.Kube != nil || Endpoint(name) != Qualified(name) || slices.Contains(argumentWords, name) {
+		return false
+	}
+	d, _ := env.directory(context.Background(), policy.DefaultNamespace) // the command's own request reports a failure
+	m, err := d.Find(Qualified(name))
+	return err == nil && m.By == directory.ByName
 }
 
 // StoredEnd is like [Env.Endpoint] for a request that compares names with those of recorded calls.

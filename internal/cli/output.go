@@ -31,7 +31,7 @@ func (env *Env) Print(v any, text func()) error {
 	w := &firstError{Writer: env.Out}
 	defer func() { env.Out = w.Writer }()
 	env.Out = w
-	if env.commands != nil {
+	if env.rewrites() {
 		env.Out = suggestionWriter{w, env}
 	}
 	text()
@@ -104,7 +104,7 @@ const maxCell = 60
 
 // cell escapes text for a table and elides the middle of long values, except in the last column.
 func (env *Env) cell(text string, last bool) string {
-	text = quote.Text(text)
+	text = env.translate(quote.Text(text)) // before the columns are aligned
 	if r := []rune(text); len(r) > maxCell && !last && env.Output != "wide" {
 		const head = maxCell * 2 / 3
 		const tail = maxCell - head - 1

@@ -23,7 +23,7 @@ func (env *Env) Stderr() terminal.Printer { return env.Printer(env.Err) }
 // Printer returns the printer for one of the standard streams.
 func (env *Env) Printer(w io.Writer) terminal.Printer {
 	p := terminal.Printer{W: w, Columns: TerminalWidth(w), Color: hasColor(w)}
-	if env.commands != nil {
+	if env.rewrites() {
 		p.Rewrite = env.Suggest
 	}
 	return p

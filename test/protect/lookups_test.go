@@ -225,7 +225,7 @@ func TestProtectRestrictsLookups(t *testing.T) {
 	}
 	s.run(0, protectShop, "denied  shop/db → new.partner.example lookup", "allow shop/db new.partner.example TCP/443")
 	s.run(0, "bulkhead review", "denied  shop/db → new.partner.example lookup")
-	s.run(0, "bulkhead status", " lookup")
+	s.run(0, "bulkhead status --details", " lookup")
 	id := regexp.MustCompile(`"id": ?"(\w+)"`).FindStringSubmatch(alerts)[1]
 	s.run(0, "bulkhead allow "+id+" new.partner.example", "443 is assumed")
 	s.resolves("new.partner.example", true)

@@ -164,6 +164,12 @@ func (a *app) fetchAlerts(ctx context.Context, kind string, limit int) ([]alert.
 	return all, err
 }
 
+// CountOpen returns the number of IDs that "bulkhead alerts -A" lists.
+func CountOpen(ctx context.Context, env *cli.Env) (int, error) {
+	all, err := (&app{env}).fetchAlerts(ctx, "", 0)
+	return len(incidents(slices.DeleteFunc(all, func(al alert.Alert) bool { return isSilenced(&al) }))), err
+}
+
 func alertID(al alert.Alert) string { return al.ID }
 
 // followAlerts prints the newest f.limit alerts that pass the filter, and then each new one. The daemon filters only by

@@ -28,7 +28,7 @@ Without arguments, nothing is changed. The list shows why each container has no 
 open connections policy would close. Containers whose connections are all allowed are adopted
 automatically within seconds. Containers on the host network cannot be protected.
 
-CONTAINER is namespace/name or a container ID prefix. The command covers all nodes, and exits with 3 if it
+CONTAINER is [NAMESPACE/]NAME or a container ID prefix. The command covers all nodes, and exits with 3 if it
 could not adopt the containers of one that did not answer.`,
 		Example: `  bulkhead adopt
   bulkhead adopt shop/db-0
@@ -49,6 +49,11 @@ could not adopt the containers of one that did not answer.`,
 			a.WarnMissing(coverage)
 			if !adopts {
 				return cli.PrintList(a.Env, unprotected, unprotected, containerName, func() { a.listUnprotected(unprotected, coverage) })
+			}
+			for i, name := range args { // status prints the name of a container without its namespace
+				if stored := a.Qualified(name); slices.ContainsFunc(unprotected, func(u api.Unprotected) bool { return containerName(u) == stored }) {
+					r.Containers[i] = stored
+				}
 			}
 			if closed := closedBy(unprotected, r); len(closed) > 0 && !yes {
 				if err := a.confirmClosing(closed); err != nil {
@@ -187,7 +192,7 @@ func (a *app) printAdopted(done []api.Unprotected) {
 const maxNamed = 5
 
 // printUnprotected prints the part of the status about containers without rules.
-func (a *app) printUnprotected(list []api.Unprotected) {
+func (a *app) printUnprotected(list []api.Unprotected, details bool) {
 	var host []string
 	adoptable := 0
 	for _, u := range list {
@@ -210,7 +215,7 @@ func (a *app) printUnprotected(list []api.Unprotected) {
 	if adoptable > maxNamed {
 		fmt.Fprintf(a.Out, "no rules   %d more; see: bulkhead adopt\n", adoptable-maxNamed)
 	}
-	if len(host) > 0 {
+	if details && len(host) > 0 {
 		a.Stdout().Item("host net   ", "%s: %s on the host network, whose calls count as the %s's",
 			count.List(host, maxNamed), count.Of(len(host), "container", "containers"), a.Words().Node())
 	}

@@ -1,6 +1,7 @@
 package nodecmd
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -9,15 +10,14 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
-	"github.com/bulkhead-firewall/bulkhead/internal/directory"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/count"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/terminal"
 )
 
 func (a *app) status() *cobra.Command {
-	return a.NodeFlag(&cobra.Command{
+	return a.Everyday(a.NodeFlag(&cobra.Command{
 		Use:   "status",
-		Short: "Show the workloads, modes, policies and warnings of all nodes",
+		Short: "Show what is enforced, and what needs attention",
 		Args:  cli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			s, err := a.NodesStatus(cmd.Context())
@@ -25,34 +25,35 @@ func (a *app) status() *cobra.Command {
 				return err
 			}
 			a.findRemovedRules(cmd.Context(), &s)
-			return a.Print(s, func() { a.printStatus(s) })
+			return a.Print(s, func() { a.printStatus(cmd.Context(), s) })
 		},
-	})
+	}), "also show the daemons, their versions and their totals")
 }
 
-func (a *app) printStatus(s api.Status) {
+func (a *app) printStatus(ctx context.Context, s api.Status) {
 	if s.Emergency != nil {
 		a.Stdout().Warning("EMERGENCY  ", "%s; to lift it: %s", cli.EmergencyText(s.Emergency), terminal.Verbatim(cli.LiftCommand))
 	}
-	a.Stdout().Item("daemon     ", "bulkheadd %s on %s, pid %d, up %s, kernel %s",
-		s.Version, s.Node, s.PID, cli.Age(s.Started), s.Kernel)
-	if s.Role != "" {
-		fmt.Fprintf(a.Out, "your role  %s\n", s.Role)
+	summarized := a.Node == "" && a.printSummary(ctx, s) // it covers all nodes
+	details := !summarized || !a.Brief()
+	if details {
+		a.printTotals(s)
 	}
-	a.printTotals(s)
-	if m := s.Cluster; m != nil {
+	if m := s.Cluster; m != nil && (details || len(m.Dead) > 0) {
 		dead := ""
 		if len(m.Dead) > 0 {
 			dead = ", dead: " + strings.Join(m.Dead, ", ")
 		}
 		fmt.Fprintf(a.Out, "cluster    %s, %s alive%s\n", m.Name, cli.Plural(m.Alive, "node", "nodes"), dead)
 	}
-	a.printAttachment(s)
-	a.printNodes(s)
+	if details {
+		a.printAttachment(s)
+	}
+	a.printNodes(s, details)
 	a.printOutages(s)
-	a.printKubernetes(s.Kubernetes)
+	a.printKubernetes(s.Kubernetes, details)
 	a.printDeadlines(s)
-	a.printUnprotected(s.Unprotected)
+	a.printUnprotected(s.Unprotected, details)
 	for _, w := range s.Warnings {
 		a.Stdout().Warning("warning    ", "%s", terminal.Message(w))
 	}
@@ -98,12 +99,14 @@ func (a *app) printAttachment(s api.Status) {
 	}
 }
 
-// printTotals prints the numbers of workloads, services, policies, edges and verdicts.
+// printTotals prints the daemon, and the numbers of workloads, services, policies, edges and verdicts.
 func (a *app) printTotals(s api.Status) {
-	nodes := "this node"
-	if s.Containers {
-		nodes = "this " + directory.Host
+	a.Stdout().Item("daemon     ", "bulkheadd %s on %s, pid %d, up %s, kernel %s", s.Version, s.Node, s.PID, cli.Age(s.Started), s.Kernel)
+	if s.Role != "" {
+		fmt.Fprintf(a.Out, "your role  %s\n", s.Role)
 	}
+
+	nodes := "this node"
 	daemons := "its daemon"
 	if len(s.Nodes) > 0 {
 		nodes = cli.Plural(len(s.Nodes), "node", "nodes")
@@ -148,7 +151,7 @@ func denials(connections, lookups uint64, outcome string) string {
 // printDeadlines prints the unconfirmed change, the trials and the rules that expire.
 func (a *app) printDeadlines(s api.Status) {
 	if p := s.Pending; p != nil {
-		fmt.Fprintf(a.Out, "pending    generation %d by %s is rolled back in %.0fs unless confirmed: bulkhead policy confirm\n",
+		fmt.Fprintf(a.Out, "pending    change %d by %s is rolled back in %.0fs unless confirmed: bulkhead policy confirm\n",
 			p.Generation, p.Who, p.Seconds)
 	}
 	for _, t := range s.Trials {
@@ -165,8 +168,8 @@ func (a *app) printDeadlines(s api.Status) {
 // listedNodes is the size of a cluster up to which status lists every node without -o wide.
 const listedNodes = 10
 
-// printNodes lists the nodes, or in a large cluster those that differ from the daemon's.
-func (a *app) printNodes(s api.Status) {
+// printNodes lists the nodes that differ from the daemon's, and with details all those of a small cluster.
+func (a *app) printNodes(s api.Status, details bool) {
 	for _, n := range s.Nodes {
 		var notes []string
 		if n.Version != s.Version {
@@ -181,13 +184,13 @@ func (a *app) printNodes(s api.Status) {
 		if s.Emergency != nil && n.Emergency == nil {
 			notes = append(notes, "emergency switch off")
 		}
-		if len(notes) > 0 || len(s.Nodes) <= listedNodes || a.Output == "wide" {
+		if len(notes) > 0 || details && len(s.Nodes) <= listedNodes || a.Output == "wide" {
 			facts := []string{
 				"up " + cli.Age(n.Started),
 				cli.Plural(n.Policies, "policy", "policies"),
 				cli.Plural(n.Workloads, "workload", "workloads"),
 			}
-			fmt.Fprintf(a.Out, "node       %s: %s\n", n.Node, strings.Join(append(facts, notes...), ", "))
+			fmt.Fprintf(a.Out, "%-10s %s: %s\n", a.NodeLabel(), n.Node, strings.Join(append(facts, notes...), ", "))
 		}
 	}
 	for _, line := range cli.MissingLines(s.Missing) {

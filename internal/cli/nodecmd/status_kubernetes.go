@@ -13,8 +13,8 @@ var policyResources = []string{
 	"networkpolicies", "clusternetworkpolicies", "adminnetworkpolicies", "baselineadminnetworkpolicies", "policies", "globalpolicies",
 }
 
-// printKubernetes prints the state of the connection to the API server.
-func (a *app) printKubernetes(k *api.Kubernetes) {
+// printKubernetes prints the problems with the API server, and with details the state of the connection.
+func (a *app) printKubernetes(k *api.Kubernetes, details bool) {
 	if k == nil {
 		return
 	}
@@ -28,13 +28,15 @@ func (a *app) printKubernetes(k *api.Kubernetes) {
 	for _, resource := range policyResources {
 		policies += k.Objects[resource]
 	}
-	a.Stdout().Item("kubernetes ", "%s %s: %s, %s, %s, %s, %s", k.Server, state,
-		cli.Plural(k.Objects["pods"], "pod", "pods"),
-		cli.Plural(k.Objects["namespaces"], "namespace", "namespaces"),
-		cli.Plural(k.Objects["nodes"], "node", "nodes"),
-		cli.Plural(k.Objects["services"], "Service", "Services"),
-		cli.Plural(policies, "policy", "policies"))
-	if k.Lag > 0 {
+	if details || !k.Reached || !k.Synced {
+		a.Stdout().Item("kubernetes ", "%s %s: %s, %s, %s, %s, %s", k.Server, state,
+			cli.Plural(k.Objects["pods"], "pod", "pods"),
+			cli.Plural(k.Objects["namespaces"], "namespace", "namespaces"),
+			cli.Plural(k.Objects["nodes"], "node", "nodes"),
+			cli.Plural(k.Objects["services"], "Service", "Services"),
+			cli.Plural(policies, "policy", "policies"))
+	}
+	if details && k.Lag > 0 {
 		fmt.Fprintf(a.Out, "           the latest policy was active after %.0f ms\n", k.Lag*1000)
 	}
 	for _, m := range k.Missing {
