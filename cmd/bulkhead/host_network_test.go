@@ -50,6 +50,6 @@ func TestHostAliasesMeanTheirAddress(t *testing.T) {
 		h.expect("explain shop/web "+name+" 80", 0, `has gateway\S* in /etc/hosts as 10.88.255.1, which is the node`)
 	}
 	h.expect("explain -n shop web db 80", 0, "→ shop/db", "!/etc/hosts")
-	h.expect("deny shop/web gateway 80", 0, "^denied by policy")
-	h.expect("deny shop/web node 80", 0, "^already denied")
+	h.expect("deny shop/web gateway 80", 0, "^No longer allowed: calls from shop/web to .* on TCP/80", "^Done")
+	h.expect("deny shop/web node 80", 0, "^This is already denied")
 }

@@ -435,7 +435,7 @@ func TestProjectLimitsCommands(t *testing.T) {
 	h.expect("policy delete -n shop blog-hub --yes", cli.ExitError, "not active")
 	h.expect("undo -n blog --dry-run", 0, "would remove .*trial-default-blog", "!shop/hub 81")
 	h.expect("policy rollback -n blog --yes", cli.ExitRefused, "shop/hub, outside of blog")
-	h.expect("undo -n shop --yes", 0, "is undone")
+	h.expect("undo -n shop --yes", 0, `^Done. Change \d+ is undone`)
 }
 
 func TestProjectHasThePoliciesOfServicesThatDoNotRun(t *testing.T) {

@@ -10,6 +10,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/policytools/folder"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/terminal"
+	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
 // maxEffectLines limits the effect of a user's own files, unless the output is wide.
@@ -17,11 +18,39 @@ const maxEffectLines = 20
 
 // PrintEffect prints the beginning of an effect, which may be nil.
 func (env *Env) PrintEffect(w io.Writer, e *api.Effect) {
-	lines := EffectLines(env.ShowEffect(e))
+	lines := env.EffectLines(e)
 	if more := CountChanges(lines) - maxEffectLines; more > 1 && env.Output != "wide" {
 		lines = Shorten(lines, maxEffectLines, fmt.Sprintf("… and %d more changes of permissions; -o wide lists them", more))
 	}
 	PrintEffectLines(env.Printer(w), "", lines)
+}
+
+// EffectLines is like the function [EffectLines], with display names. Brief output has a call once, not at both of its ends.
+func (env *Env) EffectLines(e *api.Effect) []EffectLine {
+	if e = env.ShowEffect(e); e != nil && env.Brief() {
+		callOf := func(client, server string, c api.PermissionChange) string {
+			return fmt.Sprintf("%q %q %q %q %v %q", client, server, c.Gains, c.Loses, c.Temporary, c.Except)
+		}
+		atClient := map[string]bool{}
+		for _, c := range e.Changes {
+			if c.Direction == policy.Egress.String() {
+				atClient[callOf(c.Service, c.Peer, c)] = true
+			}
+		}
+		e.Changes = slices.DeleteFunc(e.Changes, func(c api.PermissionChange) bool {
+			return c.Direction == policy.Ingress.String() && atClient[callOf(c.Peer, c.Service, c)]
+		})
+	}
+	return EffectLines(e)
+}
+
+// PrintUndo ends the output of a change with the command that reverts it. done means that it has achieved all that was asked.
+func (env *Env) PrintUndo(undo string, done bool) {
+	label := "To revert this change: "
+	if done {
+		label = "Done. " + label
+	}
+	env.Stdout().Verbatim(label, undo)
 }
 
 // EffectLine describes the permissions that one end gains or loses.
@@ -43,8 +72,8 @@ func Shorten(lines []EffectLine, n int, remark string) []EffectLine {
 	return slices.Concat(lines[:n], []EffectLine{{Text: remark}}, lines[CountChanges(lines):])
 }
 
-// effectLabels begin the lines of an effect. Scripts match on them.
-var effectLabels = map[terminal.Tone]string{terminal.Gain: "gains  ", terminal.Loss: "loses  "}
+// effectLabels begin the lines of an effect.
+var effectLabels = map[terminal.Tone]string{terminal.Gain: "Now allowed: ", terminal.Loss: "No longer allowed: "}
 
 func (l EffectLine) String() string { return effectLabels[l.Tone] + l.Text }
 

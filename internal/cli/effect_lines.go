@@ -32,19 +32,26 @@ func EffectLines(e *api.Effect) (lines []EffectLine) {
 	return lines
 }
 
-// PeerName spells out the peer "dns", which is not understood in a list of services.
+// PeerName spells out the peers "dns" and "world", which are not understood in a list of services.
 func PeerName(peer string) string {
-	if peer == policy.NetworkDNS {
+	switch peer {
+	case policy.NetworkDNS:
 		return "its DNS resolvers"
+	case policy.NetworkWorld:
+		return "outside"
 	}
 	return peer
 }
 
 // peerGroup is the peers for which one end gains or loses the same ports.
 type peerGroup struct {
-	head  string // such as "egress of shop/web: TCP/80"
-	link  string // "to" or "from"
+	changedEnd
 	peers []changedPeer
+}
+
+type changedEnd struct {
+	service, direction, ports string
+	temporary                 bool
 }
 
 type changedPeer struct {
@@ -56,7 +63,7 @@ type changedPeer struct {
 // groupPeers puts a peer for which nearly all ports change into the group for all ports. Separate lines that each say
 // "everything but" would seem to contradict each other.
 func groupPeers(changes []api.PermissionChange, portsOf func(api.PermissionChange) string) (groups []*peerGroup) {
-	byHead := map[string]*peerGroup{}
+	byEnd := map[changedEnd]*peerGroup{}
 	for _, c := range changes {
 		ports := portsOf(c)
 		if ports == "" {
@@ -69,18 +76,12 @@ func groupPeers(changes []api.PermissionChange, portsOf func(api.PermissionChang
 		if spared, found := strings.CutPrefix(ports, portset.AllBut); found && len(c.Except) == 0 {
 			ports, peer.spared = portset.All.Text(), spared
 		}
-		if c.Temporary {
-			ports += ", for a limited time,"
-		}
 
-		head := fmt.Sprintf("%s of %s: %s", c.Direction, c.Service, ports)
-		g := byHead[head]
+		end := changedEnd{c.Service, c.Direction, ports, c.Temporary}
+		g := byEnd[end]
 		if g == nil {
-			g = &peerGroup{head: head, link: "to"}
-			if c.Direction == policy.Ingress.String() {
-				g.link = "from"
-			}
-			byHead[head] = g
+			g = &peerGroup{changedEnd: end}
+			byEnd[end] = g
 			groups = append(groups, g)
 		}
 		g.peers = append(g.peers, peer)
@@ -88,10 +89,11 @@ func groupPeers(changes []api.PermissionChange, portsOf func(api.PermissionChang
 	return groups
 }
 
-// String returns a text such as "egress of shop/web: everything to every pod, world, except TCP/5432 to shop/db".
+// String returns a text such as "all calls from shop/web to every pod, outside, except TCP/5432 to shop/db".
 func (g *peerGroup) String() string {
-	if p := g.peers[0]; len(g.peers) == 1 && p.spared != "" {
-		return fmt.Sprintf("%s %s %s, except %s", g.head, g.link, p.name, p.spared)
+	own, link := "from", "to"
+	if g.direction == policy.Ingress.String() {
+		own, link = link, own
 	}
 
 	var names, spared []string
@@ -99,7 +101,7 @@ func (g *peerGroup) String() string {
 	for _, p := range g.peers {
 		if p.spared != "" {
 			hasSpared[p.name] = true
-			spared = append(spared, p.spared+" "+g.link+" "+p.name)
+			spared = append(spared, p.spared+" "+link+" "+p.name)
 		}
 		for _, name := range p.except {
 			isPart[name] = true
@@ -116,7 +118,23 @@ func (g *peerGroup) String() string {
 			names = append(names, p.name)
 		}
 	}
-	text := g.head + " " + g.link + " " + strings.Join(names, ", ")
+
+	peers := strings.Join(names, ", ")
+	text := fmt.Sprintf("calls %s %s %s %s", own, g.service, link, peers)
+	switch g.ports {
+	case portset.All.Text():
+		text = "all " + text
+	case "DNS lookups":
+		text = fmt.Sprintf("DNS lookups of %s by %s", peers, g.service)
+	default:
+		text += " on " + g.ports
+	}
+	if g.temporary {
+		text += ", for a limited time"
+	}
+	if len(g.peers) == 1 && len(spared) == 1 {
+		spared[0] = g.peers[0].spared
+	}
 	if len(spared) > 0 {
 		text += ", except " + strings.Join(spared, "; ")
 	}

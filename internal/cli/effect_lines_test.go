@@ -19,21 +19,24 @@ func TestEffectLines(t *testing.T) {
 		want    string
 	}{
 		{"the same ports", []api.PermissionChange{loss("shop/db", "TCP/80"), loss("dns", "TCP/80")},
-			"TCP/80 to shop/db, its DNS resolvers"},
-		{"one peer keeps a port", []api.PermissionChange{db}, "everything to shop/db, except TCP/5432"},
+			"calls from shop/web to shop/db, its DNS resolvers on TCP/80"},
+		{"one peer keeps a port", []api.PermissionChange{db}, "all calls from shop/web to shop/db, except TCP/5432"},
 		{"parts of wider peers keep ports",
 			[]api.PermissionChange{db, loss("every pod", "everything", "shop/api", "shop/db"),
 				loss("pay.example", "everything but TCP/443"), loss("world", "everything", "pay.example")},
-			"everything to every pod (except shop/api), world, except TCP/5432 to shop/db; TCP/443 to pay.example"},
+			"all calls from shop/web to every pod (except shop/api), outside, except TCP/5432 to shop/db; TCP/443 to pay.example"},
 		{"no wider peer changes", []api.PermissionChange{db, loss("shop/api", "everything but TCP/80")},
-			"everything to shop/db, shop/api, except TCP/5432 to shop/db; TCP/80 to shop/api"},
+			"all calls from shop/web to shop/db, shop/api, except TCP/5432 to shop/db; TCP/80 to shop/api"},
 		{"a peer with exceptions keeps its own line",
 			[]api.PermissionChange{loss("every pod of shop", "everything but TCP/80", "shop/db"), loss("every pod", "everything", "every pod of shop")},
-			"everything but TCP/80 to every pod of shop (except shop/db)\neverything to every pod (except every pod of shop)"},
+			"calls from shop/web to every pod of shop (except shop/db) on everything but TCP/80\nall calls from shop/web to every pod (except every pod of shop)"},
+		{"a lookup", []api.PermissionChange{loss("pay.example", "DNS lookups")}, "DNS lookups of pay.example by shop/web"},
+		{"a trial at the server", []api.PermissionChange{{Service: "shop/db", Direction: "ingress", Peer: "shop/web", Loses: "TCP/80", Temporary: true}},
+			"calls to shop/db from shop/web on TCP/80, for a limited time"},
 	} {
 		var got []string
 		for _, line := range EffectLines(&api.Effect{Changes: c.changes}) {
-			got = append(got, strings.TrimPrefix(line.String(), "loses  egress of shop/web: "))
+			got = append(got, strings.TrimPrefix(line.String(), "No longer allowed: "))
 		}
 		if text := strings.Join(got, "\n"); text != c.want {
 			t.Errorf("%s: got\n%s\nwant\n%s", c.name, text, c.want)

@@ -33,12 +33,16 @@ func (env *Env) PrintPreview(p api.Preview) {
 		fmt.Fprintln(env.Out)
 	}
 
+	// The policies are a detail, unless nothing else shows what changes.
+	brief := env.Brief() && (len(p.Modes) > 0 || p.Effect != nil && len(p.Effect.Changes) > 0)
 	for _, part := range []struct {
 		verb  string
 		names []string
 	}{{"create", p.Created}, {"change", p.Changed}, {"remove", p.Removed}} {
 		for _, name := range part.names {
-			fmt.Fprintf(env.Out, "would %s  %s\n", part.verb, name)
+			if !brief {
+				fmt.Fprintf(env.Out, "would %s  %s\n", part.verb, name)
+			}
 		}
 	}
 	for _, m := range ShownModes(p.Modes, p.DisplayModes) {
@@ -52,13 +56,17 @@ func (env *Env) PrintPreview(p api.Preview) {
 		env.PrintEdge("unknown", EdgeOfRow(&api.PreviewRow{Edge: e, Reason: "one of its endpoints cannot be identified"}))
 	}
 	for _, rule := range p.Unused {
-		env.Stdout().Item("unused  ", "%s: no observed connection needs it", rule)
+		if !env.Brief() {
+			env.Stdout().Item("unused  ", "%s: no observed connection needs it", rule)
+		}
 	}
 	for _, w := range p.Warnings {
 		env.Stdout().Warning("warning  ", "%s", terminal.Message(w))
 	}
 	caveats := env.PrintCaveats(env.Out, p.Risks, p.Incomplete)
-	env.Stdout().Prose("%s%s", summary, caveats)
+	if !env.Brief() {
+		env.Stdout().Prose("%s%s", summary, caveats)
+	}
 }
 
 // PrintCaveats prints the limits of a preview, and returns the text to append to its summary line.
@@ -125,6 +133,9 @@ func (env *Env) PrintEdge(verb string, e Edge) {
 		server, seen = count.List(e.Names, maxEdgeNames), "at "+e.Server+", "+seen
 	}
 	env.Stdout().Toned(ToneOf(verb), verb+"  ", "%s → %s %s (%s)", env.Show(e.Client), server, PortOf(e.Protocol, e.Port), seen)
+	if env.Brief() && verb != "unknown" {
+		return
+	}
 	for part := range strings.SplitSeq(e.Reason, "; ") {
 		env.Stdout().Item("         ", "%s", part)
 	}

@@ -71,7 +71,7 @@ func TestAllowDenyUndoWithPackets(t *testing.T) {
 			t.Fatalf("%s %v:\n%s\ngot  %v\nwant %v\n%s", word, probes[i], out, got, want, policies)
 		}
 		if code == 0 {
-			s.run(0, s.printed(out, "undo:")+" --wait")
+			s.run(0, s.printed(out, "To revert this change:")+" --wait")
 		}
 		if got := passing(); !slices.Equal(got, before) {
 			t.Fatalf("after undo:\ngot  %v\nwant %v\n%s", got, before, policies)

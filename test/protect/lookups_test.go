@@ -231,7 +231,7 @@ func TestProtectRestrictsLookups(t *testing.T) {
 	s.resolves("new.partner.example", true)
 	dnstest.Dial(t, s.db, "tcp", netip.AddrPortFrom(vendorAddr, 443))
 
-	s.run(0, "bulkhead allow shop/db unrelated.example lookup", "DNS lookups to unrelated.example")
+	s.run(0, "bulkhead allow shop/db unrelated.example lookup", "DNS lookups of unrelated.example by shop/db")
 	s.resolves("unrelated.example", true)
 	s.run(0, "bulkhead deny shop/db unrelated.example lookup")
 	s.resolves("unrelated.example", false)

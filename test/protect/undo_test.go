@@ -8,7 +8,7 @@ func TestUndo(t *testing.T) {
 	s.enforce("-n shop")
 	s.expect("web db 80 deny")
 	s.await("bulkhead review", "shop/db TCP/80")
-	undo := s.printed(s.run(0, "bulkhead allow shop/web shop/db 80"), "undo:")
+	undo := s.printed(s.run(0, "bulkhead allow shop/web shop/db 80"), "To revert this change:")
 	s.run(0, "bulkhead allow shop/web shop/db 81 && bulkhead deny shop/web shop/api 80")
 
 	s.run(0, undo+" --dry-run", "allow shop/web shop/db 80", "would change")

@@ -16,7 +16,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/model/change"
 	"github.com/bulkhead-firewall/bulkhead/internal/policytools/folder"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
-	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/terminal"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -63,9 +63,10 @@ func (a *app) decide(cmd *cobra.Command, d *decision) error {
 	}
 	o.Edits = append(o.Edits, live...)
 	if a.PrintsText() {
-		if err := a.Print(nil, func() { a.printPatch(o, d) }); err != nil {
+		if err := a.Print(nil, func() { a.printPatch(o) }); err != nil {
 			return err
 		}
+		a.printEdits(o.Edits, d.DryRun)
 	}
 
 	refuses := d.intent.Deny && len(p.Edges) > 0
@@ -232,64 +233,82 @@ func (a *app) verify(ctx context.Context, d *decision, o *outcome) error {
 	return nil
 }
 
-// printPatch prints the effect of a patch, and with --dry-run also its edits.
-func (a *app) printPatch(p outcome, d *decision) {
-	for _, e := range p.Edits {
-		if grantsAddresses := e.Namespace == ""; d.DryRun || grantsAddresses { // a grant has no effect on verdicts
-			folder.PrintDiff(a.Out, policy.Key(e.PolicyName).String(), []byte(e.Before), []byte(e.After))
-		}
-	}
-	cli.PrintEffectLines(a.Stdout(), "", cli.EffectLines(a.ShowEffect(&p.Effect)))
+// printPatch prints the effect of a patch.
+func (a *app) printPatch(p outcome) {
+	cli.PrintEffectLines(a.Stdout(), "", a.EffectLines(&p.Effect))
 	a.PrintRows("breaks", p.Breaks)
 	a.PrintRows("denies", p.Denies)
 	for _, text := range p.Learn {
-		fmt.Fprintf(a.Out, "learns %s\n", quote.Text(text))
+		a.Stdout().Item("learns ", "%s", terminal.Message(text))
 	}
 	for _, text := range p.Notes {
-		fmt.Fprintf(a.Out, "note   %s\n", quote.Text(text))
+		a.Stdout().Item("note   ", "%s", terminal.Message(text))
 	}
 }
+
+// printEdits prints the grants of addresses, which have no effect on verdicts, or all edits. It must not be called within
+// [cli.Env.Print], which would translate their text.
+func (a *app) printEdits(edits []api.PolicyText, all bool) {
+	for _, e := range edits {
+		if all || e.Namespace == "" {
+			folder.PrintDiff(a.Out, policy.Key(e.PolicyName).String(), []byte(e.Before), []byte(e.After))
+		}
+	}
+}
+
+// unapplied ends the output of a change that was only written to files.
+const unapplied = "The active policies are unchanged until you commit or apply the files."
 
 func (a *app) printOutcome(o outcome, d *decision, achieved bool) {
 	if o.Result != nil {
 		a.printChanged(*o.Result)
 	}
 	a.printWritten(o.Written, o.Delete)
+	if text := a.outcomeText(o, d, achieved); text != "" {
+		a.Stdout().Prose("%s", text)
+	}
+	if o.Undo != "" {
+		a.PrintUndo(o.Undo, achieved && len(o.Pending) == 0)
+	}
+}
 
+// outcomeText returns what the effect does not say about the result, or "".
+func (a *app) outcomeText(o outcome, d *decision, achieved bool) string {
+	isTeam := a.Backend != nil && a.Backend.IsTeam()
 	verdict, until := "allowed", d.intent.Until.Local().Format("2006-01-02 15:04:05 MST")
 	if d.intent.Deny {
 		verdict = "denied by policy"
-	} else if a.Backend != nil && a.Backend.IsTeam() { // it cannot read the policies of others
+	} else if isTeam { // it cannot read the policies of others
 		verdict = "allowed by the policies of your namespace"
 	}
+
 	switch {
 	case !achieved && d.intent.Deny && len(o.Edges) > 0 && o.Result != nil && len(o.Obstacles) > 0:
-		a.Stdout().Prose("the denial is recorded, so generated policies leave the call out")
+		return "The denial is recorded, so generated policies leave the call out."
 	case !achieved:
+		return ""
 	case len(o.Pending) > 0 && (len(o.Edges) == 0 || len(o.Edits) > 0) && !d.DryRun && d.out == "":
-		a.Stdout().Prose("the denial is recorded, but does not apply yet")
+		return "The denial is recorded, but does not apply yet."
 	case len(o.Edits) == 0 && d.intent.Deny && len(o.Edges) > 0 && !d.DryRun && len(o.Notes) > 0:
-		a.Stdout().Prose("the denial is recorded, so generated policies leave the call out; no active policy was changed")
+		return "The denial is recorded, so generated policies leave the call out. No active policy was changed."
 	case len(o.Edits) == 0 && d.intent.Deny && len(o.Edges) > 0 && !d.DryRun:
-		a.Stdout().Prose("the denial is recorded; no policy needs a change")
+		return "The denial is recorded; no policy needs a change."
 	case len(o.Edits) == 0 && !d.intent.Until.IsZero():
-		a.Stdout().Prose("already allowed; no policy needs a change, and --for does not shorten a permission")
+		return "This is already allowed; no policy needs a change, and --for does not shorten a permission."
 	case len(o.Edits) == 0 && o.accepted:
-		a.Stdout().Prose("already allowed; no policy needs a change; the decision is recorded, so generated policies include the call")
+		return "This is already allowed; no policy needs a change. Your decision is recorded, so generated policies include the call."
 	case len(o.Edits) == 0:
-		fmt.Fprintf(a.Out, "already %s; no policy needs a change\n", verdict)
+		return "This is already " + verdict + "; no policy needs a change."
 	case d.DryRun:
-		fmt.Fprintln(a.Out, "nothing was changed (dry run)")
+		return "Nothing was changed (dry run)."
 	case d.out != "":
-		a.Stdout().Prose("the active policies are unchanged until you commit or apply the files")
+		return unapplied
 	case !d.intent.Until.IsZero() && len(o.Effect.Changes) == 0:
-		a.Stdout().Prose("already allowed, and --for does not shorten a permission; the new rule ends at %s", until)
+		return "This is already allowed, and --for does not shorten a permission. The new rule ends at " + until + "."
 	case !d.intent.Until.IsZero():
-		fmt.Fprintf(a.Out, "%s until %s\n", verdict, until)
-	default:
-		fmt.Fprintln(a.Out, verdict)
+		return "This is " + verdict + " until " + until + "."
+	case isTeam || len(o.Effect.Changes) == 0:
+		return "This is " + verdict + "."
 	}
-	if o.Undo != "" {
-		fmt.Fprintf(a.Out, "undo: %s\n", o.Undo)
-	}
+	return ""
 }

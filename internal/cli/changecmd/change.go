@@ -157,6 +157,9 @@ func (a *app) warnRows(verb string, rows []api.PreviewRow) {
 }
 
 func (a *app) printChanged(r api.ApplyResult) {
+	if a.Brief() { // the effect has been printed
+		r = api.ApplyResult{Warnings: r.Warnings}
+	}
 	for _, part := range []struct {
 		word  string
 		names []string
@@ -183,6 +186,9 @@ func (a *app) printWritten(files []string, deletion string) {
 
 func (a *app) printApplied(r api.ApplyResult) {
 	a.printChanged(r)
+	if a.Brief() {
+		return
+	}
 	if r.Kubernetes {
 		if len(r.Created)+len(r.Changed)+len(r.Unchanged)+len(r.Removed)+len(r.Modes) == 0 {
 			fmt.Fprintln(a.Out, "nothing to change")

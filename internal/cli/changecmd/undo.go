@@ -15,7 +15,6 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/policytools/folder"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/count"
-	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 )
 
 func (a *app) undo() *cobra.Command {
@@ -50,7 +49,7 @@ It exits with 3 if the node of an affected service does not confirm the change.`
 	}
 	c.Flags(cmd)
 	a.OutFlag(cmd, &out, "revert the change in the policy files of this directory, not in the active policies")
-	return cmd
+	return a.Everyday(cmd, "also list the changed policies, and the rules behind the affected calls")
 }
 
 func (a *app) runUndo(cmd *cobra.Command, c *Change, out string) error {
@@ -202,26 +201,25 @@ func (a *app) writeReversal(ctx context.Context, p api.Preview, dir string) erro
 	return a.Print(result, func() {
 		a.printReversal(p)
 		a.printWritten(written, result.Delete)
-		a.Stdout().Prose("the active policies are unchanged until you commit or apply the files")
+		a.Stdout().Prose(unapplied)
 	})
 }
 
 func (a *app) printReversal(p api.Preview) {
 	g := p.Reversal.Change
-	text := fmt.Sprintf("change %d: %s by %s at %s", g.Number, g.Cause, g.Who, g.Time.Local().Format("2006-01-02 15:04:05"))
-	if g.Message != "" {
-		text += ": " + g.Message
-	}
-	fmt.Fprintln(a.Out, "undo of "+quote.Text(text))
+	a.Stdout().Prose("This reverts change %d (%s), made by %s on %s.", g.Number, cmp.Or(g.Message, g.Cause), g.Who, cli.Date(g.Time))
 	a.PrintPreview(p)
 }
 
-// printUndo prints the command that reverts an applied change.
+// printUndo ends the output of an applied change.
 func (a *app) printUndo(r api.ApplyResult) {
+	done := cli.CheckActive(r) == nil && r.Pending == nil
 	switch {
+	case r.Undone != 0 && done:
+		fmt.Fprintf(a.Out, "Done. Change %d is undone.\n", r.Undone)
 	case r.Undone != 0:
-		fmt.Fprintf(a.Out, "change %d is undone\n", r.Undone)
+		fmt.Fprintf(a.Out, "Change %d is undone.\n", r.Undone)
 	case r.Undo != "" && r.Pending == nil:
-		fmt.Fprintf(a.Out, "undo: %s\n", r.Undo)
+		a.PrintUndo(r.Undo, done)
 	}
 }

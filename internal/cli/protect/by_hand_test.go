@@ -32,7 +32,7 @@ func (s *scene) previewsOf(dir, want string) {
 func TestAllowInFolderIsNotCutOffUnnoticed(t *testing.T) {
 	const remedy = "allow shop/api shop/db TCP/7000"
 	s, dir := newShop(t), t.TempDir()
-	s.inFolder(dir, allowPlanned, "the decision is recorded")
+	s.inFolder(dir, allowPlanned, "decision is recorded")
 	s.writeByHand(dir, "all", defaultDeny)
 	s.previewsOf(dir, "bulkhead "+remedy)
 

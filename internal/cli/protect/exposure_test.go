@@ -132,7 +132,7 @@ func TestPruneRefusedAndUnused(t *testing.T) {
 
 	s.decideEdge("refuse", shortcut)
 	s.protect("", "--yes", "shop/web → shop/db TCP/5432 was denied in review, but policy still allows it", "; 2 have excess", "!applied")
-	s.protect("", "--yes --prune", "refused", "loses  ingress of shop/db: TCP/5432 from shop/web", "applied", finished)
+	s.protect("", "--yes --prune", "refused", "No longer allowed: calls to shop/db from shop/web on TCP/5432", "applied", finished)
 	s.expect(false, shortcut)
 	s.expect(true, apiCall, webCall)
 

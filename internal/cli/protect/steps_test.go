@@ -50,8 +50,8 @@ func TestGeneratedRuleOpensNoDeniedCall(t *testing.T) {
 func TestStepPrintsItsGains(t *testing.T) {
 	s := newShop(t, firstVisitor)
 	s.apply("enforce", networkPolicy("only-api", "podSelector: {}, "+fromAPI))
-	s.protect("", "--yes --answer "+published+"=outside", "as shadows", "!gains")
-	s.protect("", "", "gains  ingress of shop/db: TCP/5432 from ", "!loses")
+	s.protect("", "--yes --answer "+published+"=outside", "as shadows", "!Now allowed")
+	s.protect("", "", "Now allowed: calls to shop/db from ", " on TCP/5432", "!No longer allowed")
 
 	report, _ := s.report("--yes")
 	gains := func(c api.PermissionChange) bool { return c.Service == "shop/db" && c.Gains == "TCP/5432" }
@@ -164,7 +164,7 @@ func TestTrialCallsAreListedFirstAndInFull(t *testing.T) {
 		s.dial(call{"shop/api", fmt.Sprint("203.0.113.", 1+i%7), 443})
 	}
 	s.accept = ""
-	s.protect("", "--yes --trial 10m shop/api", "gains  egress of shop/api", "applied")
+	s.protect("", "--yes --trial 10m shop/api", "Now allowed: all calls from shop/api", "applied")
 	for i := range uint16(6) {
 		s.clock.Add(60)
 		s.dial(call{"shop/api", "shop/db", 100 + 100*i})

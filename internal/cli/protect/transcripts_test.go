@@ -233,7 +233,7 @@ func TestTranscriptOfUndo(t *testing.T) {
 	out := x.enter("bulkhead protect -n blog")
 	out = x.enter(x.printed(out, "run:"))
 	x.expect(true, wrong)
-	x.enter(x.printed(out, "undo:") + " --yes")
+	x.enter(x.printed(out, "To revert this change:") + " --yes")
 	x.expect(false, wrong)
 }
 
