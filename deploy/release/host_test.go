@@ -54,7 +54,7 @@ func TestHost(t *testing.T) {
 	h.sh("mkdir /etc/systemd/system/bulkheadd.service.d; printf '[Service]\\nExecStartPre=sleep 3\\n' >/etc/systemd/system/bulkheadd.service.d/slow.conf")
 	h.reboot()
 	works("after a reboot")
-	if alerts := h.sh("bulkhead alerts --kind tamper"); strings.Contains(alerts, "default/") {
+	if alerts := h.sh("bulkhead alerts --kind tamper -o json"); strings.Contains(alerts, "default/") {
 		t.Errorf("after a reboot: %s", alerts)
 	}
 	h.sh("rm -r /etc/systemd/system/bulkheadd.service.d; bulkhead doctor")

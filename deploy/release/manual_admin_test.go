@@ -133,7 +133,8 @@ func fixDeniedConnection(w *workstation) {
 	w.run(w.documented("kubectl bulkhead -n shop policy rollback")+" --dry-run", "would change  Policy shop/db", "opens  "+brokenEdge)
 
 	// The outage has its own alert, beside the earlier one of the shadow.
-	id := strings.Fields(w.await(w.documented("kubectl bulkhead -n shop alerts")+" | grep '"+brokenEdge+": blocked'", brokenEdge))[0]
+	const blocked = "shop/api was blocked from calling shop/db on TCP/8080"
+	id := strings.Fields(w.await(w.documented("kubectl bulkhead -n shop alerts")+" | grep '"+blocked+"'", blocked))[0]
 	w.await("kubectl bulkhead alerts show "+id, "kubectl bulkhead undo")
 	w.run(strings.Replace(w.documented("kubectl bulkhead alerts allow ID -f db.yaml"), "ID", id, 1)+" --yes", "changed    Policy shop/db", "written  db.yaml")
 	w.awaitTraffic("shop", "api", "db", true)

@@ -253,7 +253,7 @@ func protectWithFiles(w *workstation) {
 	out := w.run(protect, "close team")
 	w.write("new.yaml", fmt.Sprintf(tier, "team", "new", "node3", "sleep 1200")+fmt.Sprintf(tier, "team", "newer", "node3", "sleep 1200"))
 	w.run("kubectl apply -f new.yaml; kubectl -n team wait --for=condition=Available deployment --all --timeout=180s")
-	w.await("kubectl -n team exec deployment/new -- /bin/sh -c '"+fetch("team", "newer")+"' || kubectl bulkhead -n team alerts", "team/new → team/newer TCP/8080: blocked")
+	w.await("kubectl -n team exec deployment/new -- /bin/sh -c '"+fetch("team", "newer")+"' || kubectl bulkhead -n team alerts", "team/new was blocked from calling team/newer on TCP/8080")
 	w.run(w.printed(out, "undo:"))
 	w.awaitTraffic("team", "new", "newer", true)
 	w.run("kubectl get namespace team --show-labels", "bulkhead.dev/mode=alert")

@@ -36,7 +36,7 @@ func asNamespaceAdmin(admin *workstation) {
 	dev.run("kubectl apply -f db.yaml")
 	dev.awaitTraffic("team", "api", "db", false)
 	dev.await("kubectl bulkhead flows --verdict deny", "team/api", "team/db", "allows TCP/8081 only")
-	dev.await("kubectl bulkhead alerts", broken)
+	dev.await("kubectl bulkhead alerts", "team/api ", " team/db on TCP/8080")
 	dev.await("kubectl get events --field-selector reason=ConnectionDenied", "allows TCP/8081 only")
 	dev.run("kubectl bulkhead policy apply -f policies.yaml", "changed", "team/db")
 	dev.awaitTraffic("team", "api", "db", true)

@@ -16,7 +16,7 @@ func TestCaptureOfAnotherNode(t *testing.T) {
 	response := map[string]any{"kinds": []string{"denied"}, "do": "capture", "severity": "low", "for": "1h"}
 	n := newNodes(t, 2, map[string]any{"responses": []any{response}})
 	n.call("c2", "b2", false)
-	id := n.prints(`(\w{6}) .* shop/c → shop/b`, "alerts")[1]
+	id := n.prints(`(\w{6}) .* shop/c was blocked from calling shop/b`, "alerts")[1]
 	name := n.prints(`capture +(\S+) on n2`, "alerts", "show", id)[1]
 	n.call("c2", "a2", true)
 	n.prints(`10\.244\.2\.12:\d+ +10\.244\.2\.10:8080 +\d+ +TCP SYN`, "alerts", "show", id)

@@ -31,7 +31,7 @@ func TestIncidentGuide(t *testing.T) {
 		prints []string
 		calls  []string
 	}{
-		{prints: []string{id, "shop/web → shop/db TCP/80: let through"}},
+		{prints: []string{id, "shop/web called shop/db on TCP/80"}},
 		{prints: []string{"bulkhead quarantine " + id}},
 		{true, []string{"These clients lose it: shop/api.", "In quarantine: shop/web-1."}, cutOff},
 		{true, []string{"every new replica", "To release it: bulkhead quarantine shop/web --lift"}, cutOff},

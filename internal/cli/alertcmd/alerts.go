@@ -109,10 +109,10 @@ func (a *app) alerts() *cobra.Command {
 	var follow bool
 	cmd := a.Listing(&cobra.Command{
 		Use:   "alerts",
-		Short: "List denied connections and unusual traffic",
+		Short: "List blocked calls and unusual traffic",
 		Long: `List alerts, one line for each client and behavior, newest last.
 
-Use -o wide for the full message, and "bulkhead alerts show ID" for the details of one alert.`,
+To see one alert and what to do about it, run "bulkhead alerts show ID".`,
 		Args: cli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if follow {
@@ -134,7 +134,7 @@ Use -o wide for the full message, and "bulkhead alerts show ID" for the details 
 	filter.flags(a, cmd)
 	cmd.Flags().BoolVarP(&follow, "follow", "f", false, "stream new alerts")
 	cmd.AddCommand(a.alertShow(), a.alertChange(true), a.alertChange(false), a.alertAck(), a.alertMute(), a.alertQuarantine())
-	return cmd
+	return a.Everyday(cmd, "list every alert with its full message, like -o wide")
 }
 
 func (a *app) listAlerts(cmd *cobra.Command, f *alertFilter) ([]alert.Alert, error) {

@@ -33,7 +33,7 @@ func (a *app) printOtherBreaks(ctx context.Context, list []alert.Alert) {
 		return slices.ContainsFunc(list, func(al alert.Alert) bool { return hasCall(&al, row.Edge) })
 	})
 	if len(others) > 0 {
-		fmt.Fprintf(a.Out, "\n%s would also deny\n", deny)
+		fmt.Fprintf(a.Out, "\n%s would also block\n", deny)
 		a.PrintRows("breaks", others)
 	}
 }

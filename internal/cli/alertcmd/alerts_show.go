@@ -1,6 +1,7 @@
 package alertcmd
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -13,14 +14,16 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/count"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/terminal"
 )
 
 func (a *app) alertShow() *cobra.Command {
 	var save string
 	cmd := &cobra.Command{
 		Use:               "show ID",
-		Short:             "Show an alert's details, timeline and packets, and the rules that would allow it",
+		Short:             "Show what happened in an alert, and what to do about it",
 		Args:              cli.ArgCount("one alert ID", 1),
 		ValidArgsFunction: a.OneOf(a.alertIDs),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -39,7 +42,7 @@ func (a *app) alertShow() *cobra.Command {
 	}
 	cmd.Flags().StringVar(&save, "save", "", "copy the alert's packet captures from their nodes to this folder")
 	_ = cmd.MarkFlagDirname("save")
-	return cmd
+	return a.Everyday(cmd, "also show the rules that decided, the timeline, and the rules that would allow it")
 }
 
 // alertsWith returns the alerts that have an ID.
@@ -58,59 +61,83 @@ func (a *app) alertsWith(cmd *cobra.Command, id string) ([]alert.Alert, error) {
 	return all, nil
 }
 
-// printIncident prints the alerts that share an ID, their timeline, and the rules that would allow them.
+// printIncident prints the alerts that share an ID, and the commands that decide them.
 func (a *app) printIncident(cmd *cobra.Command, list []alert.Alert) {
 	for i := range list {
 		if i > 0 {
 			fmt.Fprintln(a.Out)
 		}
-		a.printAlert(&list[i])
+		a.printAlert(&list[i], len(list) > 1)
 	}
-	a.printTimeline(list)
+
+	if !a.Brief() {
+		a.printTimeline(list)
+		if slices.ContainsFunc(list, func(al alert.Alert) bool { return !al.OnlyQuarantined() }) {
+			a.printRules(cmd, list[0].ID, subjectsOf(list))
+		}
+	}
 	a.printCaptures(cmd.Context(), list)
-	if slices.ContainsFunc(list, func(al alert.Alert) bool { return !al.OnlyQuarantined() }) {
-		a.printRules(cmd, list[0].ID, subjectsOf(list))
-	}
 	a.printOtherBreaks(cmd.Context(), list)
 }
 
-func (a *app) printAlert(al *alert.Alert) {
-	w := a.Out
-	a.Stdout().Prose("%s  %s  %s", al.ID, cli.Toned(string(al.Severity)), al.Kind)
-	a.Stdout().Prose("%s", al.Reason)
-	if d := al.Details; d != nil {
-		if len(d.Workloads) > 0 {
-			names := cli.Names(d.Workloads, func(name string) string { return a.ShowWorkload(name, al.Client.Service) })
-			a.Stdout().Item("by         ", "%s", strings.Join(names, ", "))
-		}
-		if !d.Acked.IsZero() {
-			fmt.Fprintf(w, "acked      %s\n", cli.Date(d.Acked))
-		}
-		for _, r := range d.Responses {
-			fmt.Fprintf(w, "response   %s  %s\n", cli.Date(r.Time), quote.Text(r.Text))
-		}
-		if d.Muted.After(time.Now()) {
-			fmt.Fprintf(w, "muted      until %s\n", cli.Date(d.Muted))
+func (a *app) printAlert(al *alert.Alert, sharesID bool) {
+	out, d := a.Stdout(), cmp.Or(al.Details, &alert.Details{})
+	inSentences := a.Brief() && isDecidable(al)
+	if inSentences {
+		a.printCalls(al)
+	} else {
+		out.Prose("%s", al.Reason)
+		out.Prose("This happened %s %s.", count.Of(al.Count, "time", "times"), during(al.First, al.Last))
+	}
+	for _, p := range a.processesOf(al) {
+		if inSentences {
+			out.Prose("The calls came from %s.", p)
+		} else {
+			out.Item("process    ", "%s", p)
 		}
 	}
-	times := cli.Plural(int(al.Count), "time", "times")
-	fmt.Fprintf(w, "seen       %s, %s to %s, on %s\n", times, cli.Date(al.First), cli.Date(al.Last), al.Node)
-	for _, p := range processesOf(al) {
-		fmt.Fprintf(w, "process    %s\n", quote.Text(p))
+	for _, r := range d.Responses {
+		out.Item("response   ", "%s  %s", cli.Date(r.Time), terminal.Message(r.Text))
 	}
-	if al.Technique != "" {
-		fmt.Fprintf(w, "technique  https://attack.mitre.org/techniques/%s\n", strings.ReplaceAll(al.Technique, ".", "/"))
+	if !a.Brief() {
+		a.printFacts(al, d)
 	}
-	if al.Advice != "" {
-		fmt.Fprintf(w, "do         %s\n", quote.Text(al.Advice))
+	if inSentences {
+		a.printChoices(al, sharesID)
+	} else if al.Advice != "" {
+		out.Prose("What to do: %s", terminal.Message(al.Advice))
 	}
 }
 
-// processesOf returns the distinct processes that opened the connections of an alert.
-func processesOf(al *alert.Alert) (out []string) {
+// printFacts prints the details of one alert.
+func (a *app) printFacts(al *alert.Alert, d *alert.Details) {
+	out := a.Stdout()
+	out.Item("alert      ", "%s  %s  %s, seen on %s", al.ID, cli.Toned(string(al.Severity)), al.Kind, al.Node)
+	if len(d.Workloads) > 0 {
+		out.Item("by         ", "%s", strings.Join(d.Workloads, ", "))
+	}
+	if !d.Acked.IsZero() {
+		out.Item("acked      ", "%s", cli.Date(d.Acked))
+	}
+	if d.Muted.After(time.Now()) {
+		out.Item("muted      ", "until %s", cli.Date(d.Muted))
+	}
+	if al.Technique != "" {
+		out.Item("technique  ", "https://attack.mitre.org/techniques/%s", strings.ReplaceAll(al.Technique, ".", "/"))
+	}
+}
+
+// processesOf describes the distinct processes that made the calls of an alert.
+func (a *app) processesOf(al *alert.Alert) (out []string) {
 	add := func(p *flow.Process) {
-		if p != nil && !slices.Contains(out, p.String()) {
-			out = append(out, p.String())
+		switch {
+		case p == nil:
+		case !a.Brief() || p.NotInImage != "" || p.Container != "": // an investigation needs all of it
+			out = appendNew(out, p.String())
+		case p.Command != "" && p.User != "":
+			out = appendNew(out, p.Command+", running as "+p.User)
+		case p.Command != "":
+			out = appendNew(out, p.Command)
 		}
 	}
 	add(al.Client.Process)
@@ -135,11 +162,7 @@ func (a *app) printRules(cmd *cobra.Command, id string, subjects []string) {
 // subjectsOf returns the subjects of alerts, each once.
 func subjectsOf(list []alert.Alert) (out []string) {
 	for i := range list {
-		for _, s := range list[i].Subjects() {
-			if !slices.Contains(out, s) {
-				out = append(out, s)
-			}
-		}
+		out = appendNew(out, list[i].Subjects()...)
 	}
 	return out
 }

@@ -14,17 +14,19 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-const (
-	otherColumnsWidth = 32 // an alert's title gets the rest of the terminal
-	minTitleWidth     = 40
-)
-
-// printAlerts prints one or two rows per client. In wide format it prints a row for each alert.
+// printAlerts prints one or two rows per client. With details, it prints a row for each alert.
 func (a *app) printAlerts(all []alert.Alert) {
-	if a.Output == "wide" {
+	switch {
+	case len(all) == 0:
+		fmt.Fprintln(a.Out, "No alerts were found.")
+	case a.Brief():
+		a.printIncidents(all)
+	default:
 		a.printAlertsWide(all)
-		return
 	}
+}
+
+func (a *app) printIncidents(all []alert.Alert) {
 	var rows [][]string
 	for _, list := range incidents(all) {
 		shown := withCallsThatPassed(representatives(list), list)
@@ -34,11 +36,7 @@ func (a *app) printAlerts(all []alert.Alert) {
 			if i == 0 && hidden > 0 {
 				more = " (+" + cli.Plural(hidden, "alert", "alerts") + ")"
 			}
-			title := quote.Text(alert.TitleOf(a.withDisplayNames(al)))
-			if columns := cli.TerminalWidth(a.Out); columns > 0 {
-				title = shortened(title, max(columns-otherColumnsWidth, minTitleWidth)-len(more))
-			}
-			rows = append(rows, []string{al.ID, al.Last.Local().Format("Jan _2 15:04"), string(al.Severity), title + more})
+			rows = append(rows, []string{al.ID, al.Last.Local().Format("Jan _2 15:04"), string(al.Severity), title(&al) + more})
 		}
 	}
 	a.Table("ID LAST SEVERITY ALERT", rows)
@@ -54,25 +52,7 @@ func (a *app) printAlertsWide(all []alert.Alert) {
 			alertVerdict(&al), strconv.FormatUint(al.Count, 10), al.Node, quote.Text(al.Reason),
 		})
 	}
-	a.Table("ID FIRST LAST SEVERITY KIND CLIENT SERVER PORT VERDICT COUNT NODE WHY", rows)
-}
-
-// withDisplayNames returns a copy of an alert with the display names of its services.
-func (a *app) withDisplayNames(al alert.Alert) *alert.Alert {
-	al.Client.Service = a.Show(al.Client.Service)
-	al.Server.Service = a.Show(al.Server.Service)
-	if al.Details == nil {
-		return &al
-	}
-
-	details := *al.Details
-	details.Edges = slices.Clone(details.Edges)
-	for i, e := range details.Edges {
-		details.Edges[i].Client = a.Show(e.Client)
-		details.Edges[i].Server = a.Show(e.Server)
-	}
-	al.Details = &details
-	return &al
+	a.Table("ID FIRST LAST SEVERITY KIND CLIENT SERVER PORT VERDICT COUNT "+strings.ToUpper(a.NodeLabel())+" WHY", rows)
 }
 
 // representatives returns the worst alert of an incident, and also the latest one if that has another kind or verdict.
@@ -142,28 +122,6 @@ func (a *app) printChanges(all []alert.Alert) {
 	for _, x := range slices.SortedFunc(maps.Keys(clients), order) {
 		fmt.Fprintf(a.Out, "%s %s: %s\n", x.outcome, quote.Text(undo[x]), cli.Plural(len(clients[x]), "client", "clients"))
 	}
-}
-
-// shortened cuts a sentence to at most width characters. It drops the client's own namespace, and keeps the outcome
-// after the last colon.
-func shortened(text string, width int) string {
-	if len([]rune(text)) <= width {
-		return text
-	}
-	if namespace, _, found := strings.Cut(text, "/"); found {
-		for _, word := range []string{" → ", " of "} {
-			text = strings.Replace(text, word+namespace+"/", word, 1)
-		}
-	}
-	if len([]rune(text)) <= width {
-		return text
-	}
-	const longestOutcome = ": partly blocked, passes now"
-	end := ""
-	if i := strings.LastIndex(text, ": "); i >= 0 && len(text)-i <= len(longestOutcome) {
-		text, end = text[:i], text[i:]
-	}
-	return string([]rune(text)[:width-1-len(end)]) + "…" + end
 }
 
 func rankOf(al alert.Alert) int { return slices.Index(severities, string(al.Severity)) }

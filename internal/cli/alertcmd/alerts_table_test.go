@@ -1,26 +1,41 @@
 package alertcmd
 
 import (
+	"encoding/json"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/alert"
+	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// TestShortened: of a long sentence people still read what became of it.
-func TestShortened(t *testing.T) {
-	for _, c := range []struct{ text, want string }{
-		{"shop/a → shop/b TCP/80: blocked", "shop/a → shop/b TCP/80: blocked"},
-		{"default/shop-api → default/shop-db TCP/5432: let through", "default/shop-api → shop-db TCP/5432: let through"},
-		{"default/checkout-service → default/payment-service TCP/5432: blocked", "default/checkout-service → payment-ser…: blocked"},
-		{"default/shop-cache scans 6 ports of default/shop-db", "default/shop-cache scans 6 ports of shop-db"},
-		{"a workload sends far more than its service ever did", "a workload sends far more than its service ever…"},
+func TestTitle(t *testing.T) {
+	call := func(server string, port uint16) alert.Edge {
+		return alert.Edge{Server: server, Protocol: identity.TCP, Port: port}
+	}
+	db, fixed, visit := call("shop/db", 5432), call("shop/cache", 6379), call("shop/db", 22)
+	fixed.Passed = time.Now()
+	if err := json.Unmarshal([]byte(`["198.51.100.7"]`), &visit.Clients); err != nil {
+		t.Fatal(err)
+	}
+	for _, c := range []struct {
+		kind    alert.Kind
+		verdict policy.Verdict
+		calls   []alert.Edge
+		want    string
+	}{
+		{alert.DeniedBy, policy.Deny, []alert.Edge{fixed, db}, "shop/web was blocked from calling shop/db on TCP/5432"},
+		{alert.DeniedBy, policy.Deny, []alert.Edge{fixed}, "shop/web was blocked from calling shop/cache on TCP/6379; that is allowed now"},
+		{alert.DeniedBy, policy.Deny, []alert.Edge{visit}, "198.51.100.7 was blocked from calling shop/db on TCP/22"},
+		{alert.DeniedBy, policy.Alert, []alert.Edge{db, call("shop/db", 22)}, "shop/web called shop/db on 2 ports, which no policy allows"},
+		{alert.NewEdge, policy.Allow, []alert.Edge{db, call("node", 22)}, "shop/web called shop/db and the node, which is new"},
 	} {
-		if got := shortened(c.text, 48); got != c.want {
-			t.Errorf("%q, want %q", got, c.want)
+		al := alert.Alert{Kind: c.kind, Verdict: c.verdict, Protocol: identity.TCP, Client: alert.Party{Service: "shop/web"}, Details: &alert.Details{Edges: c.calls}}
+		if got := title(&al); got != c.want {
+			t.Errorf("got %q, want %q", got, c.want)
 		}
 	}
 }
@@ -47,7 +62,7 @@ func TestAlertsOfOneClient(t *testing.T) {
 		{[]alert.Alert{db, cache}, "Dec  1 03:40  medium    much is sent to cache (+1 alert)"},
 	} {
 		var out strings.Builder
-		(&app{&cli.Env{Out: &out}}).printAlerts(c.all)
+		(&app{&cli.Env{Out: &out}}).printIncidents(c.all)
 		if !strings.HasSuffix(strings.TrimSpace(out.String()), "abc  "+c.want) {
 			t.Errorf("%s\nwant\n%s", out.String(), c.want)
 		}
@@ -56,13 +71,14 @@ func TestAlertsOfOneClient(t *testing.T) {
 
 func TestClientThatAlsoGotInIsPartlyBlocked(t *testing.T) {
 	call := func(severity alert.Severity, verdict policy.Verdict) alert.Alert {
-		return alert.Alert{ID: "abc", Kind: alert.DeniedBy, Severity: severity, Verdict: verdict, Last: time.Now(), Details: &alert.Details{Edges: []alert.Edge{{}}}}
+		return alert.Alert{ID: "abc", Kind: alert.DeniedBy, Severity: severity, Verdict: verdict, Protocol: identity.TCP, Last: time.Now(),
+			Details: &alert.Details{Edges: []alert.Edge{{}}}}
 	}
 	passed, blocked := call(alert.Low, policy.Alert), call(alert.Medium, policy.Deny)
-	for want, list := range map[string][]alert.Alert{": partly blocked": {passed, blocked}, ": blocked": {blocked, blocked}} {
+	for want, list := range map[string][]alert.Alert{"was sometimes blocked": {passed, blocked}, "was blocked": {blocked, blocked}} {
 		rows := withCallsThatPassed(representatives(list), list)
-		if len(rows) != 1 || !strings.HasSuffix(alert.TitleOf(&rows[0]), want) {
-			t.Errorf("got %+v, want one row that ends with %q", rows, want)
+		if len(rows) != 1 || !strings.Contains(title(&rows[0]), want) {
+			t.Errorf("got %+v, want one row with %q", rows, want)
 		}
 	}
 }
