@@ -141,7 +141,7 @@ func TestGenerateKeepsTheAnswerOfSimulate(t *testing.T) {
 func TestOutputOfAProject(t *testing.T) {
 	t.Parallel()
 	u := hostWithTwoProjects(t)
-	u.expect("exposure -n photos", 0, `^6 pairs of services can connect \(6 without`)
+	u.expect("exposure -n photos --details", 0, `^6 pairs of services can connect \(6 without`)
 	u.attempt(netip.MustParseAddr("192.0.2.53"), "photos/web", 81, flow.NewConnection, policy.Allow)
 	u.expect("policy generate --out DIR/p -n photos", 0, "--answer published:photos/web:TCP/81=", "!default/photos")
 

@@ -192,7 +192,7 @@ func TestQualifiedNameOutranksAProject(t *testing.T) {
 		h.expect(line+" -n shop", 0, "warning: service blog/hub is not in the project shop", "!shop/hub")
 	}
 	h.expect("workloads --service blog/hub -n shop -o json", 0, `"default/blog-hub"`)
-	h.expect("exposure blog/hub -n shop", 0, "both ends, blog/hub")
+	h.expect("exposure blog/hub -n shop", 0, "^blog/hub can be called")
 	h.expect("explain -n shop running blog/hub 80", 0, "^shop/running → blog/hub")
 	h.expect("allow -n shop running blog/hub 80 --dry-run", 0)
 

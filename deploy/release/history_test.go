@@ -51,7 +51,7 @@ func TestHistoryOutlastsDaemons(t *testing.T) {
 	awaitRollout(t)
 
 	for command, pattern := range map[string]string{
-		"exposure db" + since: `enforced.*open +mode alert.*enforced.*open +a rule admits any client.*enforced.*unknown +a gap.*` +
+		"exposure db --details" + since: `enforced.*open +mode alert.*enforced.*open +a rule admits any client.*enforced.*unknown +a gap.*` +
 			`enforce → alert, by kubectl-label.*vault/debug created, by kubectl-client-side-apply.*` +
 			`vault/web [^\n]*mode alert, since the change.*vault/web [^\n]*vault/debug[^\n]*since the change`,
 		"flows --service db" + since: ` alert +vault/web .* allow +vault/web [^\n]*debug`,

@@ -8,7 +8,7 @@ import (
 
 // actAudit finds the calls of earlier acts in the history.
 func actAudit(ctx context.Context, s *stage, t *teller) error {
-	args := []string{"exposure", victimService, "--since", "1h"}
+	args := []string{"exposure", victimService, "--since", "1h", "--details"}
 	t.command("bulkhead " + strings.Join(args, " "))
 	out, err := s.cli(ctx, args...)
 	if err != nil {

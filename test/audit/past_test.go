@@ -49,11 +49,14 @@ func TestOpenedTwice(t *testing.T) {
 	step(false, "enforce enforced deny")
 
 	n.stopGracefully("n2")
-	n.prints(`(?s)no answer from n2.*shop/b +- `, "exposure", "shop/b", "--since", since)
+	n.prints(`(?s)no answer from n2.*shop/b +- `, "exposure", "shop/b", "--since", since, "--details")
+	n.prints(`are unknown.\nThere was no answer from n2`, "exposure", "shop/b", "--since", since)
 	must(t, n.StartDaemon(ctx, "n2"))
 	n.prints(`(?s)open +mode alert.*enforced.*open +a rule admits any client.*enforced.*unknown +a gap in the record of n2: down`,
-		"exposure", "shop/b", "--since", since)
-	n.prints(`shop/b +shop/c .*mode alert(?s:.*)\nshop/b +shop/c .*shop/all`, "exposure", "-n", "shop", "--since", since)
+		"exposure", "shop/b", "--since", since, "--details")
+	n.prints(`(?s)shop/b was open 2 times.*1 client got in only because of that: shop/c.*set mode alert.*shop/c connected.*`+
+		`created NetworkPolicy shop/all.*shop/c connected.*n2 has gaps: the daemon was down`, "exposure", "shop/b", "--since", since)
+	n.prints(`shop/b +shop/c .*mode alert(?s:.*)\nshop/b +shop/c .*shop/all`, "exposure", "-n", "shop", "--since", since, "--details")
 
 	var x past.Exposure
 	must(t, json.Unmarshal([]byte(n.prints(`(?s)^\{.*`, "exposure", "shop/b", "--since", since, "-o", "json")[0]), &x))

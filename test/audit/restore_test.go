@@ -32,6 +32,6 @@ func TestCopiedStateFolder(t *testing.T) {
 	if problems, err := n.API("n1").CheckRules(ctx); err != nil || len(problems) > 0 {
 		t.Errorf("the kernel differs from the restored policies: %v, %v", problems, err)
 	}
-	n.prints(`(?s)widening changes:.*from shop/a.*generation 1 was restored.*a backup was restored`, "exposure", "shop/b", "--since", "1h")
+	n.prints(`(?s)widening changes:.*from shop/a.*generation 1 was restored.*a backup was restored`, "exposure", "shop/b", "--since", "1h", "--details")
 	n.prints(`other changes:\n.*\n\S+ +restore +n1 +NetworkPolicy shop/b changed`, "policy", "history")
 }

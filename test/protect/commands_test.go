@@ -47,7 +47,7 @@ func runEveryKind(s *shop, namespace string) {
 		{command.Explain(call), 3, "shop/db"},
 		{command.Allow(call), 0, "allowed"},
 		{command.Explain(call), 0, "shop/db"},
-		{command.Exposure("shop/db"), 0, "from shop/web"},
+		{command.Exposure("shop/db"), 0, "shop/web (TCP/80)"},
 		{command.Undo(2), 0, "Change 2 is undone"},
 		{command.Apply("it's mine.yaml"), 0, "created"},
 		{command.Shadow("Policy/shop/extra"), 0, "shop/extra"},

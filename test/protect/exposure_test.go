@@ -50,14 +50,15 @@ func TestExposureAgreesWithPackets(t *testing.T) {
 // TestExposureFromFiles verifies that files give the daemon's answer, and that lint names what pruning removes.
 func TestExposureFromFiles(t *testing.T) {
 	s := newShop(t, "enforce")
-	s.run(1, "bulkhead exposure -n shop --fail-on-excess", "no policy isolates it", "12 pairs of services can connect (12 without", "10 of them never did")
+	s.run(1, "bulkhead exposure -n shop --fail-on-excess --details", "no policy isolates it", "12 pairs of services can connect (12 without", "10 of them never did")
 	s.run(1, "bulkhead exposure shop/dbb", "shop/db?")
 	s.run(0, "bulkhead policy generate >policies.yaml && bulkhead policy apply --yes -f policies.yaml && "+
 		"bulkhead workloads -o json >workloads.json && bulkhead graph -o json >graph.json")
 
-	const exposure = "bulkhead exposure shop/db --fail-on-excess"
+	const exposure = "bulkhead exposure shop/db --fail-on-excess --details"
 	live := s.run(0, exposure, "used", "from shop/api", "shop/db ingress[0]", "implicit", "1 pair of services can connect (6 without")
-	s.run(0, exposure+" -f policies.yaml -f workloads.json --flows graph.json", live[strings.Index(live, "with the policies of both ends"):])
+	peers, notes := live[:strings.Index(live, "CLASS")], live[strings.Index(live, "note: "):strings.Index(live, "To restrict")]
+	s.run(0, exposure+" -f policies.yaml -f workloads.json --flows graph.json", peers, notes)
 	s.run(1, exposure+" -f policies.yaml -f workloads.json", "excess")
 
 	// The observed calls may still be going on, so only a rule that was never used can be idle for a second.

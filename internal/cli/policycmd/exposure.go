@@ -16,6 +16,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/directory"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/exposure"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
+	"github.com/bulkhead-firewall/bulkhead/internal/portset"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/count"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/terminal"
@@ -24,16 +25,16 @@ import (
 
 const exposureHelp = `Show what can reach each service and what it can reach, under all policies and modes.
 
-Without an argument, it prints one line for each service, the worst first and those that do not run last. For one
-service, it lists each permission with the rule that grants it:
+Without an argument, it prints one line for each service, the most open first and those that do not run last. For one
+service, it lists its clients and servers. --details adds each permission with the rule that grants it:
 
-  used      observed connections need it
+  used      observed calls need it
   decided   it was answered, allowed in review or inferred, or it expires
   implicit  it needs no rule: the workload's node, and DNS
-  excess    nothing explains it; to remove it, run "bulkhead protect"
+  excess    it is allowed, but was never used; to remove it, run "bulkhead protect"
 
-With --since, it reads the recorded history instead: when each service was enforced, open or unknown, which changes
-widened it, and who got in meanwhile. For one service, it lists all periods and all clients.
+With --since, it reads the recorded history instead: when each service was open, which changes allowed more, and who
+got in because of that. --details lists all periods and all clients.
 
 With -f, it needs no daemon. It reads policies and workloads from the files and traffic from --flows, and assumes
 mode enforce. With --fail-on-excess, the exit code is 1 if a service has excess or the traffic is incomplete.`
@@ -50,7 +51,7 @@ func Exposure(env *cli.Env) *cobra.Command {
 	var f exposureFlags
 	cmd := &cobra.Command{
 		Use:   "exposure [SERVICE]",
-		Short: "Show who can reach each service, and which permissions are excess",
+		Short: "Show who can call each service, and what is allowed but never used",
 		Long:  exposureHelp,
 		Example: `  bulkhead exposure -n shop
   bulkhead exposure shop/db
@@ -73,7 +74,7 @@ func Exposure(env *cli.Env) *cobra.Command {
 	cmd.Flags().StringVar(&f.flows, "flows", "", `with -f, the traffic that "bulkhead graph -o json" wrote`)
 	cmd.Flags().StringVar(&f.since, "since", "", "report the past, from a duration ago (30d), a date or a clock time")
 	cmd.Flags().BoolVar(&f.fail, "fail-on-excess", false, "exit with 1 if a service has excess")
-	return cmd
+	return env.Everyday(cmd, "list every permission with its rule, or with --since every period and client")
 }
 
 func (a *app) exposure(ctx context.Context, f *exposureFlags, args []string) (err error) {
@@ -104,10 +105,13 @@ func (a *app) exposure(ctx context.Context, f *exposureFlags, args []string) (er
 		return a.nothingSelected(ctx, request)
 	}
 
-	if err := a.Print(x, func() { a.printExposure(ctx, x, request.Details) }); err != nil {
-		return err
-	}
-	return cli.ExitIf(f.fail && (slices.ContainsFunc(x.Services, hasExcess) || len(x.Incomplete) > 0), cli.ExitError)
+	err = a.Print(x, func() {
+		a.printExposure(ctx, x, request.Details)
+		if len(f.paths) == 0 {
+			a.printNextSteps(x.Services, request.Details)
+		}
+	})
+	return cmp.Or(err, cli.ExitIf(f.fail && (slices.ContainsFunc(x.Services, hasExcess) || len(x.Incomplete) > 0), cli.ExitError))
 }
 
 func hasExcess(s api.ServiceExposure) bool { return s.Excess > 0 }
@@ -165,16 +169,11 @@ func (a *app) exposureInput(f *exposureFlags) (*exposure.Input, error) {
 	return &exposure.Input{State: s, Edges: ev.Edges, Unseen: ev.Unseen, Gaps: ev.Gaps, Resolve: ev.Resolve, Now: now}, nil
 }
 
-func (a *app) printExposure(ctx context.Context, x api.Exposure, details bool) {
-	if details && len(x.Services) == 1 {
-		a.printPermissions(x.Services[0])
+func (a *app) printExposure(ctx context.Context, x api.Exposure, isNamed bool) {
+	if isNamed && len(x.Services) == 1 {
+		a.printService(x.Services[0])
 	} else {
-		var rows [][]string
-		for _, s := range x.Services {
-			clients, servers := strconv.Itoa(s.Ingress.Services), strconv.Itoa(s.Egress.Services)
-			rows = append(rows, []string{s.Service, s.Mode, clients, servers, strconv.Itoa(s.Excess), a.worstText(s.Worst)})
-		}
-		a.Table("SERVICE MODE CLIENTS SERVERS EXCESS WORST", rows)
+		a.printServices(x.Services)
 	}
 
 	fmt.Fprintln(a.Out)
@@ -187,41 +186,89 @@ func (a *app) printExposure(ctx context.Context, x api.Exposure, details bool) {
 	}
 	all := cli.Names(x.Services, func(s api.ServiceExposure) string { return s.Service })
 	if stopped := a.ShowAll(a.StoppedServices(ctx, all)); len(stopped) > 0 {
-		a.Stdout().Item("note: ", "no workload runs for %s; a service that is gone for good counts until you forget it: %s",
+		a.Stdout().Item("note: ", "nothing runs for %s; a service that is gone for good counts until you forget it: %s",
 			count.List(stopped, 5), command.ForgetFlows(stopped[0]))
 	}
 	for _, gap := range x.Incomplete {
 		a.Stdout().Warning("incomplete: ", "%s", terminal.Message(gap))
 	}
-	a.Stdout().Prose("%s", exposure.Summary(x.Pairs, slices.ContainsFunc(x.Services, hasExcess)))
+	if !a.Brief() {
+		a.Stdout().Prose("%s", exposure.Summary(x.Pairs, slices.ContainsFunc(x.Services, hasExcess)))
+	}
 }
 
-func (a *app) printPermissions(s api.ServiceExposure) {
-	var rows [][]string
-	for _, p := range s.Permissions {
-		rows = append(rows, []string{p.Class, a.peerOf(&p), p.Ports, cmp.Or(p.Rule, "-"), cmp.Or(p.Reason, "-")})
+// printNextSteps prints the command that removes the excess, or else the optional steps of "protect".
+func (a *app) printNextSteps(list []api.ServiceExposure, isNamed bool) {
+	next := command.Protect().In(a.Namespace())
+	if isNamed {
+		next = command.Protect(cli.Names(list, func(s api.ServiceExposure) string { return s.Service })...)
+	} else if a.Namespace() == "" {
+		next = next.Flag("-A")
 	}
-	a.Table("CLASS PEER PORTS RULE REASON", rows)
 
+	if slices.ContainsFunc(list, hasExcess) {
+		a.Stdout().Prose("To allow only what is used: %s", next)
+		return
+	}
+	if slices.ContainsFunc(list, func(s api.ServiceExposure) bool { return s.Lookups == nil }) {
+		a.Stdout().Prose("To restrict DNS: %s", next.Flag("--lookups"))
+	}
+	if slices.ContainsFunc(list, func(s api.ServiceExposure) bool { return s.OpenToNode }) {
+		a.Stdout().Prose("To restrict calls from the node: %s", next.Flag("--close-node"))
+	}
+	if !isNamed {
+		a.Stdout().Prose("To cover services that you add later, if you have not yet: %s", next.Flag("--close"))
+	}
+}
+
+// printServices prints a line for each service.
+func (a *app) printServices(list []api.ServiceExposure) {
+	unused := len(slices.DeleteFunc(slices.Clone(list), func(s api.ServiceExposure) bool { return !hasExcess(s) }))
+	if unused == 0 {
+		a.Stdout().Prose("No service allows more than it uses, or than you chose to allow.")
+	} else {
+		a.Stdout().Prose("%d of %s calls that were never used.", unused, cli.Plural(len(list), "service allows", "services allow"))
+	}
+	var rows [][]string
+	for _, s := range list {
+		clients, servers := strconv.Itoa(s.Ingress.Services), strconv.Itoa(s.Egress.Services)
+		rows = append(rows, []string{s.Service, s.Mode, clients, servers, strconv.Itoa(s.Excess), a.worstText(s.Worst)})
+	}
+	a.Table("SERVICE MODE CLIENTS SERVERS UNUSED WIDEST", rows)
+}
+
+// printService prints what the policies of both ends allow, and then the permissions of the service's own end.
+func (a *app) printService(s api.ServiceExposure) {
+	out := a.Stdout()
 	list := func(e api.EndExposure) string {
 		names := cli.Names(e.Peers, func(r api.Reach) string { return a.Show(r.Service) + " (" + r.Ports + ")" })
 		return cmp.Or(count.List(names, 20), "no other service")
 	}
-	fmt.Fprintf(a.Out, "\nwith the policies of both ends, %s\n", a.Show(s.Service))
-	a.Stdout().Item("  is reachable from ", "%s", list(s.Ingress))
+	out.Prose("%s can be called by %s.", a.Show(s.Service), list(s.Ingress))
 	if hosts := outsideHosts(s.Permissions, policy.Ingress); hosts != "" {
-		a.Stdout().Item("  is reachable from outside: ", "%s", hosts)
+		out.Prose("From outside, it can be called by %s.", hosts)
 	}
 	if len(s.NodeClients) > 0 {
-		a.Stdout().Item("  has host-network clients: ", "%s, which may do what the %s may",
-			count.List(a.ShowAll(s.NodeClients), 20), a.Words().Node())
+		out.Prose("On the host network, %s can do what the node can.", count.List(a.ShowAll(s.NodeClients), 20))
 	}
-	a.Stdout().Item("  can reach ", "%s", list(s.Egress))
+	out.Prose("It can call %s.", list(s.Egress))
 	if hosts := outsideHosts(s.Permissions, policy.Egress); hosts != "" {
-		a.Stdout().Item("  can reach outside: ", "%s", hosts)
+		out.Prose("Outside, it can call %s.", hosts)
 	}
 	if s.Lookups != nil {
-		a.Stdout().Item("  can look up ", "%s", cmp.Or(count.List(s.Lookups.Names, 20), "no outside name"))
+		out.Prose("It can look up %s.", cmp.Or(count.List(s.Lookups.Names, 20), "no outside name"))
+	}
+
+	var rows [][]string
+	for _, p := range s.Permissions {
+		if a.Brief() && p.Class == api.ClassExcess {
+			out.Item("Allowed, but never used: ", "%s", a.worstText(&p))
+		}
+		rows = append(rows, []string{p.Class, a.peerOf(&p), p.Ports, cmp.Or(p.Rule, "-"), cmp.Or(p.Reason, "-")})
+	}
+	if !a.Brief() {
+		fmt.Fprintln(a.Out)
+		a.Table("CLASS PEER PORTS RULE REASON", rows)
 	}
 }
 
@@ -245,5 +292,9 @@ func (a *app) worstText(p *api.Permission) string {
 	if p == nil {
 		return "-"
 	}
-	return fmt.Sprintf("%s: %s (%s)", a.peerOf(p), p.Ports, cmp.Or(p.Rule, p.Reason))
+	calls := "calls " + a.peerOf(p) + " on " + p.Ports
+	if p.Ports == portset.All.Text() {
+		calls = "all calls " + a.peerOf(p)
+	}
+	return calls + " (" + cmp.Or(p.Rule, p.Reason) + ")"
 }

@@ -11,6 +11,9 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
+// anyAddress is the peer "world" in a list of outside hosts.
+const anyAddress = "any address"
+
 // outsideHosts lists the outside peers of one direction with their ports. They have no policy of their own, so the
 // service's permissions decide.
 func outsideHosts(permissions []api.Permission, d policy.Direction) string {
@@ -21,13 +24,16 @@ func outsideHosts(permissions []api.Permission, d policy.Direction) string {
 			continue
 		}
 		if p.Peer == "anyone" { // the end blocks nothing
-			return policy.NetworkWorld + " (" + portset.All.Text() + ")"
+			return anyAddress + " (" + portset.All.Text() + ")"
 		}
 		if !isOutside(p.Peer) {
 			continue
 		}
 
 		peer := p.Peer
+		if peer == policy.NetworkWorld {
+			peer = anyAddress
+		}
 		if len(p.Except) > 0 {
 			peer += " except " + count.List(p.Except, 3)
 		}

@@ -20,8 +20,8 @@ func TestOutsideHosts(t *testing.T) {
 		{Direction: "egress", Peer: "dns", Ports: "UDP/53"},
 	}
 	for d, want := range map[policy.Direction]string{
-		policy.Ingress: "world (everything)",
-		policy.Egress:  "world except 192.0.2.0/24 (TCP/443), 192.0.2.0/24 (TCP/22), *.pay.example (TCP/80, TCP/81)",
+		policy.Ingress: "any address (everything)",
+		policy.Egress:  "any address except 192.0.2.0/24 (TCP/443), 192.0.2.0/24 (TCP/22), *.pay.example (TCP/80, TCP/81)",
 	} {
 		if got := outsideHosts(permissions, d); got != want {
 			t.Errorf("%s: got %q, want %q", d, got, want)

@@ -54,7 +54,14 @@ func (a *app) pastExposure(cmd *cobra.Command, f *exposureFlags, args []string) 
 	if len(x.Services) == 0 {
 		return fmt.Errorf("no selected service was recorded since %s; list services with: bulkhead exposure -A", history.FormatTime(since))
 	}
-	return a.Print(x, func() { a.printPast(x, len(args) > 0) })
+	if !a.Brief() || !a.PrintsText() {
+		return a.Print(x, func() { a.printPast(x) })
+	}
+	var status api.Status
+	if a.Kube == nil {
+		status, _ = a.RawClient().Status(cmd.Context()) // without it, each change is printed without its node
+	}
+	return a.Print(x, func() { a.printOpenings(x, status.Node) })
 }
 
 // selectPast selects the named service, or those of the namespace. They need not exist any more.
@@ -85,19 +92,19 @@ func (a *app) selectPast(ctx context.Context, args []string) (s past.Selection, 
 	return s, err
 }
 
-// printPast prints the totals of each service, and then its exceptions or, with details, everything.
-func (a *app) printPast(x past.Exposure, details bool) {
+// printPast prints the totals of each service, and then its periods, changes and clients.
+func (a *app) printPast(x past.Exposure) {
 	fmt.Fprintf(a.Out, "%s to %s %s\n", history.FormatTime(x.Since), history.FormatTime(x.Until), x.Until.Local().Format("MST"))
 	var totals, periods, changes, callers [][]string
 	for _, s := range x.Services {
 		totals = append(totals, []string{s.Service, lasting(s.Time(past.Enforced)), lasting(s.Time(past.Open)), lasting(s.Time(past.Unknown))})
 		early := max(0, len(s.Periods)-listedPeriods)
-		if details && early > 0 {
+		if early > 0 {
 			periods = append(periods, []string{s.Service, cli.Date(x.Since), cli.Date(s.Periods[early].From), "", "",
 				count.Of(early, "period", "periods") + ", of which only open ones follow; list all with -o yaml"})
 		}
 		for i, p := range s.Periods {
-			if details && i >= early || p.Status == past.Open {
+			if i >= early || p.Status == past.Open {
 				periods = append(periods, []string{s.Service, cli.Date(p.From), cli.Date(p.To), lasting(p.To.Sub(p.From)), p.Status, p.Reason})
 			}
 		}
@@ -105,20 +112,14 @@ func (a *app) printPast(x past.Exposure, details bool) {
 			changes = append(changes, []string{s.Service, cli.Date(c.Time), a.gainsText(c.Widened), history.DescribeChange(a.ShowChange(c))})
 		}
 		for _, c := range s.Callers {
-			if details || c.Exposed {
-				callers = append(callers, a.callerRow(s.Service, c))
-			}
+			callers = append(callers, a.callerRow(s.Service, c))
 		}
 	}
 
 	a.Table("SERVICE ENFORCED OPEN UNKNOWN", totals)
-	periodsTitle, callersTitle := "open periods", "who got in meanwhile"
-	if details {
-		periodsTitle, callersTitle = "periods", "who got in"
-	}
-	a.section(periodsTitle, "SERVICE FROM TO FOR STATUS REASON", periods)
+	a.section("periods", "SERVICE FROM TO FOR STATUS REASON", periods)
 	a.printChanges(changes, slices.ContainsFunc(x.Services, func(s *past.Service) bool { return s.ChangesIncomplete }))
-	a.section(callersTitle, "SERVICE CLIENT PORT FIRST LAST COUNT THROUGH", callers)
+	a.section("who got in", "SERVICE CLIENT PORT FIRST LAST COUNT THROUGH", callers)
 	a.printGaps(x)
 }
 
@@ -128,7 +129,7 @@ func (a *app) printChanges(rows [][]string, incomplete bool) {
 		fmt.Fprintln(a.Out, "\nwidening changes: unknown during the gaps below, and none at other times")
 		return
 	}
-	a.section("widening changes", "SERVICE TIME GAINED CHANGE", rows)
+	a.section("widening changes", "SERVICE TIME ALLOWED CHANGE", rows)
 	if incomplete {
 		fmt.Fprintln(a.Out, "further changes during the gaps below are unknown")
 	}
@@ -141,7 +142,6 @@ func (a *app) printGaps(x past.Exposure) {
 		gaps = append(gaps, []string{"no answer from " + line})
 	}
 	for _, g := range x.Gaps[max(0, len(x.Gaps)-listedGaps):] {
-		g.Workload, g.Service = a.ShowWorkload(g.Workload, g.Service), a.Show(g.Service)
 		gaps = append(gaps, []string{history.DescribeGap(g)})
 	}
 	if more := len(x.Gaps) - listedGaps; more > 0 {
@@ -168,9 +168,9 @@ func (a *app) gainsText(list []api.Widening) string {
 		case "":
 			return "calls that were blocked"
 		case "ingress":
-			return "from " + a.Show(w.Peer) + ": " + w.Ports
+			return "calls from " + cli.PeerName(a.Show(w.Peer)) + " on " + w.Ports
 		}
-		return "to " + a.Show(w.Peer) + ": " + w.Ports
+		return "calls to " + cli.PeerName(a.Show(w.Peer)) + " on " + w.Ports
 	}), 1)
 }
 

@@ -38,8 +38,11 @@ func DescribeGap(g api.Gap) string {
 	if !g.Time.IsZero() {
 		period = FormatTime(g.Time) + " to " + FormatTime(g.Last)
 	}
-	return fmt.Sprintf("%s, %s: %s", place, period, cmp.Or(gapReasons[g.Reason], g.Reason))
+	return fmt.Sprintf("%s, %s: %s", place, period, GapReason(g))
 }
+
+// GapReason returns why the history has a gap.
+func GapReason(g api.Gap) string { return cmp.Or(gapReasons[g.Reason], g.Reason) }
 
 // DescribeChange returns the first edits and the author of a change.
 func DescribeChange(c api.RecordedChange) string {
