@@ -378,8 +378,9 @@ func TestGoneServices(t *testing.T) {
 	h.stop("shop/once")
 	h.must("mode shop/gone alert")
 
-	h.expect("exposure -A", 0, "^shop/between ", "!^shop/(gone|once|announced)", `\(12 without any policy\)`)
-	h.expect("exposure shop/hub", 0, `^excess +from shop/gone`, `^used +from shop/between`)
+	h.expect("exposure -A --details", 0, "^shop/between ", "!^shop/(gone|once|announced)", `\(12 without any policy\)`)
+	h.expect("exposure shop/hub", 0, "^Allowed, but never used: calls from shop/gone", "!calls from shop/between")
+	h.expect("exposure shop/hub --details", 0, `^excess +from shop/gone`, `^used +from shop/between`)
 	h.expect("explain default/shop-between default/shop-hub 80", 0, "^shop/between → shop/hub ")
 	h.expect("explain default/shop-announced default/shop-hub 81", 0, "^shop/announced → shop/hub ")
 	h.expect("mode", 0, "^shop/gone ", "!once")
@@ -435,7 +436,7 @@ func TestProjectLimitsCommands(t *testing.T) {
 	h.expect("policy delete -n shop blog-hub --yes", cli.ExitError, "not active")
 	h.expect("undo -n blog --dry-run", 0, "would remove .*trial-default-blog", "!shop/hub 81")
 	h.expect("policy rollback -n blog --yes", cli.ExitRefused, "shop/hub, outside of blog")
-	h.expect("undo -n shop --yes", 0, "is undone")
+	h.expect("undo -n shop --yes", 0, `^Done. Change \d+ is undone`)
 }
 
 func TestProjectHasThePoliciesOfServicesThatDoNotRun(t *testing.T) {

@@ -225,13 +225,13 @@ func TestProtectRestrictsLookups(t *testing.T) {
 	}
 	s.run(0, protectShop, "blocked  shop/db → new.partner.example lookup", "allow shop/db new.partner.example TCP/443")
 	s.run(0, "bulkhead review", "denied  shop/db → new.partner.example lookup")
-	s.run(0, "bulkhead status", " lookup")
+	s.run(0, "bulkhead status --details", " lookup")
 	id := regexp.MustCompile(`"id": ?"(\w+)"`).FindStringSubmatch(alerts)[1]
 	s.run(0, "bulkhead allow "+id+" new.partner.example", "443 is assumed")
 	s.resolves("new.partner.example", true)
 	dnstest.Dial(t, s.db, "tcp", netip.AddrPortFrom(vendorAddr, 443))
 
-	s.run(0, "bulkhead allow shop/db unrelated.example lookup", "DNS lookups to unrelated.example")
+	s.run(0, "bulkhead allow shop/db unrelated.example lookup", "DNS lookups of unrelated.example by shop/db")
 	s.resolves("unrelated.example", true)
 	s.run(0, "bulkhead deny shop/db unrelated.example lookup")
 	s.resolves("unrelated.example", false)

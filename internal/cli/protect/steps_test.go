@@ -50,8 +50,8 @@ func TestGeneratedRuleOpensNoDeniedCall(t *testing.T) {
 func TestStepPrintsItsGains(t *testing.T) {
 	s := newShop(t, firstVisitor)
 	s.apply("enforce", networkPolicy("only-api", "podSelector: {}, "+fromAPI))
-	s.protect("", "--yes --answer "+published+"=outside", "only raise alerts", "!gains")
-	s.protect("", "", "gains  ingress of shop/db: TCP/5432 from ", "!loses")
+	s.protect("", "--yes --answer "+published+"=outside", "only raise alerts", "!Now allowed")
+	s.protect("", "", "Now allowed: calls to shop/db from ", " on TCP/5432", "!No longer allowed")
 
 	report, _ := s.report("--yes")
 	gains := func(c api.PermissionChange) bool { return c.Service == "shop/db" && c.Gains == "TCP/5432" }
