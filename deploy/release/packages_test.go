@@ -41,9 +41,10 @@ func TestPackages(t *testing.T) {
 		if notices := filepath.Join(filepath.Dir(formats[format].license), noticesFile); !bytes.Contains(files[notices], []byte("elkjs")) {
 			t.Errorf("%s: %s lacks the license of elkjs", format, notices)
 		}
-		for _, page := range []string{"bulkhead", "bulkhead-policy-apply", "bulkhead-alerts-allow", "bulkhead-audit-verify", "bulkheadd-holder", "bulkhead-lab-up"} {
+		for _, command := range []string{"bulkhead", "bulkhead policy apply", "bulkhead alerts allow", "bulkhead audit verify", "bulkheadd holder", "bulkhead-lab up"} {
+			page := strings.ReplaceAll(command, " ", "-")
 			text := gunzip(t, files["/usr/share/man/man1/"+page+".1.gz"])
-			if !bytes.Contains(text, []byte(".TH ")) || !bytes.Contains(text, []byte(strings.ReplaceAll(page, "-", " "))) {
+			if !bytes.Contains(text, []byte(".TH ")) || !bytes.Contains(text, []byte(strings.ReplaceAll(command, "-", `\-`))) {
 				t.Errorf("%s: manual page %s: %.80q", format, page, text)
 			}
 		}
