@@ -96,12 +96,7 @@ func (h *Holder) Sides(s *state.State, me *identity.Workload, sides policy.Sides
 	if !s.Enforces(me) {
 		candidates = nil // a lower mode, above all the emergency switch, applies immediately
 	} else if before != nil && before.Enforces(me) && !s.SetOf(me.ID).SameFor(before.SetOf(me.ID), me) {
-		servers, clients := everywhere, everywhere
-		if had != nil {
-			servers, clients = widened(had.Egress, sides.Egress), widened(had.Ingress, sides.Ingress)
-		}
-		c := change{before, s, me}
-		candidates = slices.Concat(candidates, c.moved(policy.Egress, servers), c.moved(policy.Ingress, clients))
+		candidates = slices.Concat(candidates, change{before, s, me}.allMoved(had, sides))
 	}
 
 	var held []Denial

@@ -21,6 +21,22 @@ type change struct {
 // everywhere has all addresses.
 var everywhere = []netip.Prefix{netip.PrefixFrom(netip.IPv4Unspecified(), 0), netip.PrefixFrom(netip.IPv6Unspecified(), 0)}
 
+// comparing has an element for each running [change.allMoved]. A comparison needs memory for every added peer, and all
+// workloads of a node begin theirs at the same time, so only a few run at once.
+var comparing = make(chan struct{}, 2)
+
+// allMoved is like [change.moved] for both directions and all peers. had is nil if the earlier sides are unknown.
+func (c change) allMoved(had *policy.Sides, has policy.Sides) []Denial {
+	comparing <- struct{}{}
+	defer func() { <-comparing }()
+
+	servers, clients := everywhere, everywhere
+	if had != nil {
+		servers, clients = widened(had.Egress, has.Egress), widened(had.Ingress, has.Ingress)
+	}
+	return slices.Concat(c.moved(policy.Egress, servers), c.moved(policy.Ingress, clients))
+}
+
 // moved returns the calls with some peers that the workload begins to allow while their other end begins to deny them.
 func (c change) moved(dir policy.Direction, peers []netip.Prefix) (out []Denial) {
 	for addr, peer := range c.peersIn(peers) {
