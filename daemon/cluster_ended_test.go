@@ -56,15 +56,20 @@ func TestClusterRestartKnowsOthers(t *testing.T) {
 		})
 	}
 	calls("a call is seen")
+	knows := func(what string, want int) {
+		t.Helper()
+		eventually(t, what, func() error {
+			list, err := b.client.Workloads(ctx)
+			if err == nil && len(list) != want {
+				err = fmt.Errorf("%d workloads", len(list))
+			}
+			return err
+		})
+	}
 	a.cni(web.request("DEL"))
-	eventually(t, "the other node hears that the pod ended", func() error {
-		list, err := b.client.Workloads(ctx)
-		if err == nil && len(list) != 1 {
-			err = fmt.Errorf("%d workloads", len(list))
-		}
-		return err
-	})
+	knows("the other node hears that the pod ended", 1)
 	a.add(web)
+	knows("the other node hears that the pod started again", 2) // it stops right after the call, so it cannot name it later
 	calls("a call after the pod's restart")
 	b.stop()
 	for range 5 {
