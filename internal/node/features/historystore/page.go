@@ -10,11 +10,12 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/model/history"
 )
 
-// firstWindow is the time in which the end of a page is sought first, in milliseconds.
-const firstWindow = 12 * 60 * 60 * 1000
+// windows are the times in which the end of a page is sought before the rest of the period. There are only a few, because
+// a rare service fills none of them, and each scans the earlier ones again.
+var windows = []time.Duration{12 * time.Hour, 48 * time.Hour}
 
-// findPage extends the conditions of a filter to those of its page, and returns the start of the next page. It searches
-// windows that grow from the start of the page, so that the cost of a page does not depend on the length of the period.
+// findPage extends the conditions of a filter to those of its page, and returns the start of the next page. It first
+// searches near the start of the page, so that the cost of a busy service's page does not depend on the length of the period.
 func (s *Store) findPage(ctx context.Context, f *history.Filter, limit int, conditions []string) (page []string, next time.Time, err error) {
 	order, starts, ends, step := "ASC", ">=", "<=", int64(1)
 	start, end := milli(f.Since), milli(f.Until)
@@ -27,11 +28,11 @@ func (s *Store) findPage(ctx context.Context, f *history.Filter, limit int, cond
 		conditions = append(conditions, fmt.Sprintf("firstMilli %s %d", starts, start))
 	}
 
-	for width := int64(firstWindow); ; width *= 4 {
+	for i := 0; ; i++ {
 		page = slices.Clone(conditions)
-		edge, isRest := end, width >= (end-start)*step
+		edge, isRest := end, i == len(windows) || windows[i].Milliseconds() >= (end-start)*step
 		if !isRest {
-			edge = start + step*width
+			edge = start + step*windows[i].Milliseconds()
 			page = append(page, fmt.Sprintf("firstMilli %s %d", ends, edge))
 		}
 		days, err := s.daysOf(ctx, f.Kind, time.UnixMilli(min(start, edge)), time.UnixMilli(max(start, edge)))
