@@ -55,8 +55,8 @@ func (b *Cluster) carriedModes(ctx context.Context) (map[string]policy.Mode, err
 	return carried, err
 }
 
-// limitManager is the field manager of edits that set a limit, or change an object that a controller applies. Flux
-// removes the fields of managers whose names begin with "kubectl", and keeps those of others.
+// limitManager is the field manager of edits that set a limit or a quarantine, or change an object that a controller
+// applies. Flux removes the fields of managers whose names begin with "kubectl", and keeps those of others.
 const limitManager = "bulkhead"
 
 // changesLimit reports whether an edit sets or lifts the limit of a Namespace.

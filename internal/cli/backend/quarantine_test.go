@@ -41,8 +41,13 @@ func TestQuarantineIsAnAnnotation(t *testing.T) {
 		t.Errorf("without the right to change modes: got %v, want a refusal", err)
 	}
 	want("after a refusal", 0)
-	c.setFailure(func(*http.Request) int { return 0 })
 
+	c.setFailure(func(r *http.Request) int {
+		if manager := r.URL.Query().Get("fieldManager"); strings.HasPrefix(manager, "kubectl") {
+			t.Errorf("got the field manager %s, want one whose fields Flux keeps", manager)
+		}
+		return 0
+	})
 	for _, step := range []struct {
 		request api.QuarantineRequest
 		count   int
