@@ -88,14 +88,13 @@ func Command(env *cli.Env) *cobra.Command {
 	}
 	values.register(cmd)
 	env.OutFlag(cmd, &values.Out, "write the changes to files in this directory instead of applying them")
-	return cmd
+	return env.Everyday(cmd, "list every service, note, question and rule, with its evidence")
 }
 
 func (v *flags) register(cmd *cobra.Command) {
 	f := cmd.Flags()
 	f.StringSliceVar(&v.Accept, "accept", nil, "proceed despite these risks: RISK or RISK:SERVICE")
 	f.StringSliceVar(&v.answers, "answer", nil, "answer a question: QUESTION=CHOICE")
-	f.BoolVar(&v.Details, "details", false, "list every service, note, question and rule, with its evidence")
 	f.BoolVar(&v.Close, "close", false, "when all services are enforced, also isolate the namespace's future services")
 	f.BoolVar(&v.lookups, "lookups", false, "restrict the DNS lookups of enforced services; the first run blocks nothing")
 	f.BoolVar(&v.closeNode, "close-node", false, "restrict the node and host-network containers as clients; the first run blocks nothing")
@@ -127,6 +126,7 @@ func (v *flags) runTakeOver(cmd *cobra.Command, env *cli.Env, names []string) er
 func (v *flags) options(cmd *cobra.Command, env *cli.Env, names []string) (o rollout.Options, err error) {
 	o = v.Options
 	o.Yes = o.Yes && !o.DryRun
+	o.Details, _ = cmd.Flags().GetBool("details")
 	if o.Idle <= 0 {
 		return o, cli.Usage(cmd, "--idle %v: want a positive duration, such as 720h", o.Idle)
 	}

@@ -101,7 +101,8 @@ func (r *run) printTotals() {
 	if r.Opts.Details && len(all) > 0 {
 		r.paragraph()
 		r.env.Table("SERVICE STATE", rows)
-		if r.printed = true; enforced > 0 && r.Report.Pairs != nil {
+		r.printed = true
+		if enforced > 0 && r.Report.Pairs != nil {
 			r.out().Prose("%s", exposure.Summary(*r.Report.Pairs, len(wide) > 0))
 		}
 	}
