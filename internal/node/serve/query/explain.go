@@ -33,48 +33,18 @@ func (q *Service) Explain(ctx context.Context, r api.ExplainRequest) (api.Explan
 		return api.Explanation{}, api.Errorf(api.BadRequest, "%v", err)
 	}
 
-	// Each name can stand for several workloads or addresses.
 	services := q.directory(ctx, view)
 	words := services.Words()
 	x := api.Explanation{Notes: resolve.Notes(services, r.Client, r.Server)}
-	clients, err := resolve.All(services, r.Client)
+	ends, err := q.resolveEnds(ctx, services, &r, protocol, &x.Notes)
 	if err != nil {
 		return x, err
-	}
-	host := q.hostFor(ctx, view, clients[0], r.Server)
-	isLookedUp := func() bool { return len(host.known) > 0 }
-	server, entry, err := resolve.WithHostsEntry(services, clients[0].Workload, r.Server, q.hostsEntry(ctx), isLookedUp)
-	if err != nil {
-		return x, err
-	}
-	if entry != "" {
-		r.Server, host, x.Notes = server, namedHost{}, append(x.Notes, entry)
-	}
-	servers, isHost, err := q.resolveServers(services, clients[0], host, r, protocol, &x.Notes)
-	if err != nil {
-		if servers, _ = resolve.Host(view, r.Server); servers == nil {
-			return x, err
-		}
-		isHost = true
 	}
 
-	// One pair is explained in place of all.
-	table := q.protectionOf(ctx, view, slices.Concat(clients, servers))
+	table := q.protectionOf(ctx, view, slices.Concat(ends.clients, ends.servers))
 	state := table.State.At(view)
-	remoteNames := q.remoteNames(ctx, view, clients, servers[0])
-	pair := func(i, j int) (policy.Connection, error) {
-		port, err := portOf(r, protocol, servers[j])
-		c := q.connection(view, clients[i], servers[j], protocol, port)
-		if w := c.Client.Workload; w != nil && j == 0 && remoteNames[w.ID] != nil {
-			c.Names = remoteNames[w.ID]
-		}
-		if isHost {
-			c = host.call(c)
-		}
-		return c, err
-	}
 	verdict := func(c policy.Connection) policy.Verdict { return state.WithSet(state.Policies.Set).Decide(c).Verdict }
-	c, note, err := explain.StandIn(len(clients), len(servers), pair, verdict)
+	c, note, err := explain.StandIn(len(ends.clients), len(ends.servers), q.pairs(ctx, view, ends, r, protocol), verdict)
 	if err != nil {
 		return x, err
 	}
@@ -107,6 +77,62 @@ func (q *Service) Explain(ctx context.Context, r api.ExplainRequest) (api.Explan
 	x.Seen = q.findEdge(view, c)
 	addRemedy(&x, state, words, r, c)
 	return x, nil
+}
+
+// callEnds are the workloads or addresses that the two names of a request stand for.
+type callEnds struct {
+	clients, servers []identity.Peer
+	host             *namedHost // set if the server is a DNS name with a known address
+}
+
+// resolveEnds resolves the names of a request. If the client's hosts file has the server's name, it replaces that in r.
+func (q *Service) resolveEnds(ctx context.Context, services *directory.Directory, r *api.ExplainRequest,
+	protocol identity.Protocol, notes *[]string) (callEnds, error) {
+	view := services.View()
+	clients, err := resolve.All(services, r.Client)
+	if err != nil {
+		return callEnds{}, err
+	}
+
+	host := q.hostFor(ctx, view, clients[0], r.Server)
+	isLookedUp := func() bool { return len(host.known) > 0 }
+	server, entry, err := resolve.WithHostsEntry(services, clients[0].Workload, r.Server, q.hostsEntry(ctx), isLookedUp)
+	if err != nil {
+		return callEnds{}, err
+	}
+	if entry != "" {
+		r.Server, host, *notes = server, namedHost{}, append(*notes, entry)
+	}
+
+	servers, isHost, err := q.resolveServers(services, clients[0], host, *r, protocol, notes)
+	if err != nil {
+		if servers, _ = resolve.Host(view, r.Server); servers == nil {
+			return callEnds{}, err
+		}
+		isHost = true
+	}
+	ends := callEnds{clients: clients, servers: servers}
+	if isHost {
+		ends.host = &host
+	}
+	return ends, nil
+}
+
+// pairs returns a function that describes the connection from the client with one index to the server with another.
+func (q *Service) pairs(ctx context.Context, view *identity.View, ends callEnds, r api.ExplainRequest,
+	protocol identity.Protocol) func(i, j int) (policy.Connection, error) {
+	remoteNames := q.remoteNames(ctx, view, ends.clients, ends.servers[0])
+	return func(i, j int) (policy.Connection, error) {
+		port, err := portOf(r, protocol, ends.servers[j])
+		c := q.connection(view, ends.clients[i], ends.servers[j], protocol, port)
+		if w := c.Client.Workload; w != nil && j == 0 && remoteNames[w.ID] != nil {
+			c.Names = remoteNames[w.ID]
+		}
+		if ends.host != nil {
+			c = ends.host.call(c)
+		}
+		return c, err
+	}
 }
 
 // otherFamilyNotes says if policy treats the other address family of two services differently, as a rule for addresses can.
