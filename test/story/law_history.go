@@ -43,6 +43,9 @@ type recordedChange struct {
 type gap struct {
 	period
 	Node, Reason string
+	Affects      string
+	Workload     string
+	Count        int
 	OtherNodes   int
 }
 
@@ -233,9 +236,10 @@ func (k *checker) wasVacant(addr string, during period) bool {
 // hasCause reports whether a daemon was stopped after a gap began, a new node had pods before its daemon, or a denial
 // came in the instant in which the rules changed. No story fills a buffer or a disk.
 func (k *checker) hasCause(g gap) bool {
+	isDenial := g.Reason == "lost" && g.Affects == "calls" && g.Workload != "" && g.Count > 0
 	return slices.ContainsFunc(k.past, func(t *pastTurn) bool {
 		early := g.Reason == "unrecorded" && t.verb == "replace-node" && t.overlaps(period{g.Last, g.Last})
-		changed := g.Reason == "lost" && t.overlaps(g.period) && (t.diverged || !t.before.same(t.after))
+		changed := isDenial && t.overlaps(g.period) && (t.diverged || !t.before.same(t.after))
 		return early || changed || t.stopped == g.Node && t.Last.After(g.Time)
 	})
 }
