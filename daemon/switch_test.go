@@ -11,6 +11,8 @@ import (
 	"syscall"
 	"testing"
 
+	nri "github.com/containerd/nri/pkg/api"
+
 	"github.com/bulkhead-firewall/bulkhead/alert"
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/files/downtime"
@@ -223,6 +225,25 @@ func TestNRIPodWithoutNamespaces(t *testing.T) {
 		}
 		return err
 	})
+}
+
+// The daemon does not find the namespace of these pods, so it cannot give them rules.
+func TestNRIKeepsQuarantineUnderSwitch(t *testing.T) {
+	t.Parallel()
+	r, start, cart := nriNode(t)
+	n, d := r.n, start()
+	d.add(cart)
+	d.quarantine(t, api.QuarantineRequest{Services: []string{"shop/cart"}})
+	n.mustSwitch()
+	d.awaitSwitch(true)
+
+	run := func(name string) error {
+		return r.runPod(ctx, &nri.PodSandbox{Id: name, Name: name, Namespace: "shop", Ips: []string{"192.0.2.9"}})
+	}
+	n.must(run("web-2"))
+	if err := run("cart-2"); err == nil || !strings.Contains(err.Error(), "shop/cart-2 is in quarantine") {
+		t.Errorf("a new replica: got %v, want a refusal that names the quarantine", err)
+	}
 }
 
 func TestAdoptOnAnotherNode(t *testing.T) {
