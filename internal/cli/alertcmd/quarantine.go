@@ -136,7 +136,10 @@ func (a *app) changeQuarantine(ctx context.Context, r api.QuarantineRequest, f q
 		}
 	}
 	if !f.yes {
-		verb := map[bool]string{false: "this cuts off ", true: "this releases "}[preview.Lifted]
+		verb := "this cuts off "
+		if preview.Lifted {
+			verb = "this releases "
+		}
 		if err := a.Confirm(verb + count.List(a.quarantineNames(preview), maxNames)); err != nil {
 			return err
 		}

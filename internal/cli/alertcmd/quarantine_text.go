@@ -82,7 +82,11 @@ func (a *app) printQuarantineResult(r api.QuarantineResult, complete bool) {
 
 // quarantineError returns an error that names the workloads whose nodes do not confirm a request, or nil.
 func (a *app) quarantineError(r api.QuarantineResult) error {
-	state := map[bool]string{false: "is not cut off completely, although its quarantine is set", true: "is not released"}[r.Lifted]
+	state := "is not cut off completely, although its quarantine is set"
+	if r.Lifted {
+		state = "is not released"
+	}
+
 	var lines []string
 	for _, w := range r.Workloads {
 		if w.Problem != "" {

@@ -24,12 +24,12 @@ func (a *app) refusePrograms(cmd *cobra.Command, d *decision, name string) error
 	}
 
 	r := api.ReviewRequest{Decision: program.Refuse, Client: service}
-	text := "nothing was changed (dry run)"
+	text := "Nothing was changed (dry run)."
 	if !d.DryRun {
 		if _, err := a.RawClient().Decide(cmd.Context(), r); err != nil {
 			return err
 		}
-		text = "programs that were not in the image of " + a.Show(service) + " raise high alerts"
+		text = "Programs that were not in the image of " + a.Show(service) + " now raise high alerts."
 	}
 	return a.Print(r, func() { fmt.Fprintln(a.Out, text) })
 }

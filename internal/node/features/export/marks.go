@@ -39,7 +39,11 @@ func (s *sender) sendMarks(ctx context.Context, p record.Progress) error {
 	if previous.Before(p.Began) {
 		add(p.Began, "")
 	}
-	add(p.Written, map[bool]string{true: "stopped"}[p.Stopped])
+	if p.Stopped {
+		add(p.Written, "stopped")
+	} else {
+		add(p.Written, "")
+	}
 
 	// A receiver other than the store need not know this kind.
 	if err := s.send(ctx, markKind, rows); err != nil && !errors.Is(err, sink.ErrRejected) {
