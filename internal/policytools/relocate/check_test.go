@@ -51,6 +51,18 @@ func TestAmbiguousRules(t *testing.T) {
 	}
 }
 
+func TestProjectWithPlainClient(t *testing.T) {
+	const db = "podSelector: {matchLabels: {com.docker.compose.project: shop, com.docker.compose.service: db}}"
+	const backup = "podSelector: {matchLabels: {bulkhead.dev/container: backup}}"
+	out, _, err := Map{"shop": "store"}.Policies([]policy.Policy{
+		policyIn(t, "default", "shop-db", db+", ingress: [{from: [{"+backup+"}], ports: [{port: 6379}]}]"),
+		policyIn(t, "default", "backup", backup+", egress: [{to: [{"+db+"}], ports: [{port: 6379}]}]"),
+	})
+	if err != nil || len(out) != 2 {
+		t.Errorf("got %d policies and the error %v, want one for each end", len(out), err)
+	}
+}
+
 // Only a pod with both labels shows that the shared service's Deny rule defeats the copy of its Allow rule.
 func TestOverlapAcrossLabelKeys(t *testing.T) {
 	const app, tier = "podSelector: {matchLabels: {app: a}}", "podSelector: {matchLabels: {tier: x}}"

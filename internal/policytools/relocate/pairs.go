@@ -81,7 +81,8 @@ func (m *mapper) inEachSource(w *identity.Workload) (out []*identity.Workload) {
 		moved.NamespaceLabels = identity.Labels{nameLabel: from}
 		out = append(out, moved)
 	}
-	if directory.Project(w.Labels) == "" && w.Labels[identity.ServiceLabel] == "" {
+	isPlain := w.Labels[directory.ContainerLabel] != "" // only a container outside all projects has this label
+	if directory.Project(w.Labels) == "" && w.Labels[identity.ServiceLabel] == "" && !isPlain {
 		for _, from := range slices.Sorted(maps.Keys(m.projects)) {
 			out = append(out, m.placed(w, w.Namespace, from))
 		}
