@@ -195,6 +195,7 @@ func SeenEdge(view *identity.View, e *flow.Edge) simulate.Edge {
 		out.Lookup = e.Server.Name
 	}
 	if len(e.VIPs.Items) == 0 {
+		separateReplicas(&out, e)
 		return out
 	}
 	vip := e.VIPs.Items[0].What.Key
@@ -209,4 +210,26 @@ func SeenEdge(view *identity.View, e *flow.Edge) simulate.Edge {
 		out.Through(view, netip.AddrPortFrom(vip.Addr, vip.Port))
 	}
 	return out
+}
+
+// separateReplicas gives a call between two replicas of a service two workloads, if only one represents both of its ends.
+// No policy applies to the traffic of a workload with itself, so the call would seem to be allowed.
+func separateReplicas(out *simulate.Edge, e *flow.Edge) {
+	if len(out.Clients) != 1 || len(out.Servers) != 1 {
+		return
+	}
+	client, server := out.Clients[0], out.Servers[0]
+	if client.Workload == nil || server.Workload == nil || client.Workload.ID != server.Workload.ID {
+		return
+	}
+	members := slices.Concat(e.Clients.Items, e.Servers.Items)
+	if !slices.ContainsFunc(members, func(m flow.Seen[flow.Member]) bool { return m.What.Name != members[0].What.Name }) {
+		return
+	}
+
+	// The peers keep their address, which a rule may name.
+	one, other := *client.Workload, *server.Workload
+	one.Addrs, other.Addrs, other.ID = nil, nil, "replica:"+other.ID
+	client.Workload, server.Workload = &one, &other
+	out.Clients, out.Servers = []identity.Peer{client}, []identity.Peer{server}
 }
