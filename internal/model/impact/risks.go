@@ -2,6 +2,7 @@ package impact
 
 import (
 	"fmt"
+	"net/netip"
 	"slices"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
@@ -73,7 +74,11 @@ func otherEphemeralPort(port uint16) uint16 {
 func (c *comparison) addressRisks(edges []flow.Edge) (out []string) {
 	for i := range edges {
 		e := &edges[i]
-		if !e.Fragile() || !e.Allowed() {
+		if !e.Allowed() {
+			continue
+		}
+		if risks := c.neighborRisks(e); len(risks) > 0 || !e.Fragile() {
+			out = append(out, risks...)
 			continue
 		}
 		moved := *e
@@ -126,4 +131,39 @@ func (c *comparison) newDenial(e *flow.Edge) (_ policy.Decision, outcome policy.
 	newlyDenied := after.Verdict == policy.Deny && before.Verdict != policy.Deny
 	newlyBlocked := outcomeAfter == policy.Deny && outcomeBefore != policy.Deny
 	return after, outcomeAfter, ok && (newlyDenied || newlyBlocked)
+}
+
+// neighborRisks describes the outside clients of an edge that are allowed by an address in the network of their server.
+// Such a client may be a workload that ended before it was identified, and its address then passes to another one.
+func (c *comparison) neighborRisks(e *flow.Edge) (out []string) {
+	if e.Client.Kind != identity.World {
+		return nil
+	}
+	var networks []netip.Prefix
+	for _, w := range c.View.In(e.Server.Service.Namespace) {
+		if w.Service == e.Server.Service {
+			networks = append(networks, w.Neighbourhoods()...)
+		}
+	}
+
+	addrs := []netip.Addr{e.Client.Addr}
+	if !e.Client.Addr.IsValid() {
+		for _, seen := range e.Addrs.Items {
+			addrs = append(addrs, seen.What)
+		}
+	}
+
+	for _, a := range addrs {
+		if !slices.ContainsFunc(networks, func(p netip.Prefix) bool { return p.Contains(a) }) {
+			continue
+		}
+		one, other := *e, *e
+		one.Client.Addr, other.Client.Addr = a, a.Next()
+		if c.beginsToDeny(&other) && !c.beginsToDeny(&one) {
+			pod := directory.WordsOf(c.View).Pod()
+			out = append(out, fmt.Sprintf("%s: this client may be a %s that was not identified; the rule also admits the next %s "+
+				"that gets its address", c.edgeText(&one), pod, pod))
+		}
+	}
+	return out
 }

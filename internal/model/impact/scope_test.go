@@ -42,6 +42,10 @@ func TestRisksOfObservedEdges(t *testing.T) {
 	outside := flow.End{Kind: identity.World, Addr: netip.MustParseAddr("203.0.113.8")}
 	fromOutside, toOutside, toHighPort := callToCart("web"), callToCart("cart"), callToCart("web")
 	fromOutside.Client = flow.End{Kind: identity.World, Addr: netip.MustParseAddr("192.168.7.8")}
+	neighbor, merged := callToCart("web"), callToCart("web")
+	neighbor.Client = flow.End{Kind: identity.World, Addr: netip.MustParseAddr("10.0.0.99")}
+	merged.Client = flow.End{Kind: identity.World}
+	merged.Addrs.Items = []flow.Seen[netip.Addr]{{What: neighbor.Client.Addr}}
 	toOutside.Server = outside
 	toHighPort.Port = 40000
 	toHighPort.Servers.Items = make([]flow.Seen[flow.Member], 1) // one run of the server
@@ -53,6 +57,9 @@ func TestRisksOfObservedEdges(t *testing.T) {
 		{fromOutside, "ingress: [{from: [{ipBlock: {cidr: 192.168.7.8/32}}]}]", "the client gets another address"},
 		{fromOutside, "ingress: [{from: [{ipBlock: {cidr: 192.168.7.0/24}}]}]", ""},
 		{fromOutside, "ingress: []", ""}, // it breaks, which is more than a risk
+		{neighbor, "ingress: [{from: [{ipBlock: {cidr: 10.0.0.99/32}}]}]", "also admits the next pod"},
+		{neighbor, "ingress: [{from: [{ipBlock: {cidr: 10.0.0.0/24}}]}]", ""},
+		{merged, "ingress: [{from: [{ipBlock: {cidr: 10.0.0.99/32}}]}]", "10.0.0.99 → shop/cart TCP/8080: this client may be a pod"},
 		{toOutside, "egress: [{to: [{ipBlock: {cidr: 203.0.113.8/32}}]}]", "the host moves"},
 		{toHighPort, "ingress: [{ports: [{port: 40000}]}]", "the kernel may have chosen this port"},
 		{toHighPort, "ingress: [{ports: [{port: 32768, endPort: 60999}]}]", ""},
@@ -62,6 +69,25 @@ func TestRisksOfObservedEdges(t *testing.T) {
 		got := strings.Join(Of(p, &Evidence{View: s.View, Edges: []flow.Edge{tt.edge}}, "").Risks, "\n")
 		if !strings.Contains(got, tt.want) || tt.want == "" && got != "" {
 			t.Errorf("%s with %s: got the risks %q, want %q", tt.edge.Key, tt.rules, got, tt.want)
+		}
+	}
+}
+
+// The two pods of a rolling update have called each other, and only one is left.
+func TestCallBetweenFormerReplicasBreaks(t *testing.T) {
+	e := callToCart("cart")
+	e.Clients.Items = []flow.Seen[flow.Member]{{What: flow.Member{Namespace: "shop", Name: "cart-old"}}}
+	e.Servers.Items = []flow.Seen[flow.Member]{{What: flow.Member{Namespace: "shop", Name: "cart"}}}
+
+	for rules, want := range map[string]string{
+		"ingress: []": "breaks shop/cart",
+		"ingress: [{from: [{podSelector: {matchLabels: {app: cart}}}]}]": "",
+		"ingress: [{from: [{ipBlock: {cidr: 10.0.0.0/24}}]}]":            "",
+	} {
+		s := shopState(t, api.ApplyRequest{})
+		p := planOf(t, s, api.ApplyRequest{Files: cartWith(rules), Mode: "enforce"})
+		if got := verdictChanges(Of(p, &Evidence{View: s.View, Edges: []flow.Edge{e}}, "")); got != want {
+			t.Errorf("%s: got %q, want %q", rules, got, want)
 		}
 	}
 }
