@@ -62,6 +62,10 @@ func (r *Run) PlanClosing(ctx context.Context) (plan Plan, first error) {
 			plan.Notef("future services are open; only a cluster administrator can close %s: %s", name, r.Opts.Scope.Flag("--close"))
 			continue
 		}
+		if r.Opts.Namespace == "" && part.coversOnlyProject() && r.Facts.projectLabel(name) == "" {
+			plan.Notef("%s was not closed, because none of its containers is running", name)
+			continue
+		}
 		step, err := part.closingStep(ctx)
 		if first = cmp.Or(first, err); err != nil {
 			continue

@@ -2,6 +2,7 @@ package rollout
 
 import (
 	"context"
+	"fmt"
 	"strings"
 	"testing"
 
@@ -20,6 +21,17 @@ func TestProjectKeptOpenContinuesWithAllProjects(t *testing.T) {
 
 	if r.Conclude(); r.Report.Done || r.Report.Next != "bulkhead protect -A" {
 		t.Errorf("got done %t and next %q, want the command for all projects", r.Report.Done, r.Report.Next)
+	}
+}
+
+func TestClosingAllSkipsStoppedProject(t *testing.T) {
+	r := NewRun(Options{All: true, Close: true, Selects: func(string) bool { return true }}, nil)
+	r.Facts = &Facts{Modes: []api.ServiceMode{{Service: "default/shop-db", Project: "shop"}}}
+	r.Report = &Report{Services: []*Service{{Name: "default/shop-db", Stage: Enforced}}}
+
+	plan, err := r.PlanClosing(t.Context())
+	if err != nil || len(plan.Steps) != 0 || !strings.Contains(fmt.Sprint(plan), "shop was not closed") {
+		t.Errorf("got %+v and the error %v, want only a note", plan, err)
 	}
 }
 
