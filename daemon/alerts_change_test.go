@@ -28,7 +28,7 @@ func TestAllowAndBlock(t *testing.T) {
 	}
 	reported := d.wantAlert(alert.DeniedBy, "about web", func(a alert.Alert) bool { return a.Client.Service == "shop/web" })
 	id := reported.ID
-	if !strings.HasPrefix(reported.Advice, "passed until generation 1 of "+reported.Node+", ") || !strings.Contains(reported.Advice, " (to undo it: bulkhead undo 1); if this is expected") {
+	if !strings.HasPrefix(reported.Advice, "passed until change 1 on "+reported.Node+", ") || !strings.Contains(reported.Advice, " (to undo it: bulkhead undo 1); if this is expected") {
 		t.Errorf("advice: %s", reported.Advice)
 	}
 

@@ -218,7 +218,7 @@ func TestMap(t *testing.T) {
 		// Either can be the newer one, because the repeats of the outage are counted periodically.
 		b.until("the scan and the outage", `(list => list.length === 2 && [/ scans /, /TCP\/80: blocked/].every(want => list.some(a => want.test(a.innerText))))(
 			[...document.querySelectorAll("button.alert[data-alert]")])`)
-		b.until("the change that cut web off", `/^Cut off by generation \d+ of .*: 1 client/.test(document.querySelector(".panel .case")?.innerText)`)
+		b.until("the change that cut web off", `/^Cut off by change \d+ on .*: 1 client/.test(document.querySelector(".panel .case")?.innerText)`)
 		b.click("△ medium")
 		b.until("only the outage", `/^[^,]* denied$/.test(document.querySelector(".panel .kind")?.innerText)`)
 		b.click("Allow…")

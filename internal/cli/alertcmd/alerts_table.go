@@ -106,7 +106,7 @@ func (a *app) printChanges(all []alert.Alert) {
 			}
 			x := effect{"cut off by", e.BeganBy()}
 			if e.Verdict != policy.Deny {
-				x.outcome = "let through, and reported since"
+				x.outcome = "let through, but no longer allowed since"
 			}
 			if clients[x] == nil {
 				clients[x] = map[string]bool{}

@@ -79,13 +79,13 @@ func (am *Manager) describeChange(p *desired.Plan, now time.Time) (objects, name
 		undo = ": kubectl bulkhead undo, with a number from kubectl bulkhead policy history"
 		return "policies", "a change of policies in the Kubernetes API, " + at, undo
 	case p.Cause == desired.CauseFiles: // an undo does not change files
-		return "", fmt.Sprintf("generation %d of %s, %s, by files of policyDir", g.Number, am.cfg.Node, at), ""
+		return "", fmt.Sprintf("change %d on %s, %s, by files of policyDir", g.Number, am.cfg.Node, at), ""
 	case node != "": // a concurrent change has another number on other nodes
 		undo = fmt.Sprintf(", on %s: %s", am.cfg.Node, command.Undo(g.Number))
 		return "", fmt.Sprintf("a change made on %s, %s", node, written.Local().Format("Jan _2 15:04:05")), undo
 	}
 	undo = ": " + command.Undo(g.Number).String()
-	return "", fmt.Sprintf("generation %d of %s, %s", g.Number, am.cfg.Node, at), undo
+	return "", fmt.Sprintf("change %d on %s, %s", g.Number, am.cfg.Node, at), undo
 }
 
 // until returns the text of [alert.Edge.Until].
