@@ -40,6 +40,7 @@ func TestTrial(t *testing.T) {
 
 	// Nothing is kept without a decision, and an accepted call is written while the trial still runs.
 	s.await("bulkhead protect -n shop", "passed  shop/migrate → shop/db TCP/80", "shop/web → shop/api TCP/81", "the trial of shop/web runs until")
+	s.await("bulkhead exposure -n shop", "until its trial ends, shop/migrate, shop/web may call any service")
 	if out := s.run(0, protectShop+" --yes"); strings.Contains(out, "Plan: ") {
 		t.Error("--yes took a step for the calls of a trial")
 	}

@@ -25,6 +25,13 @@ func (s *survey) limits() (out []string) {
 	if open := s.withOpenLookups(); len(open) > 0 {
 		out = append(out, "data can leave in DNS lookups, which are not restricted for "+count.List(open, 5))
 	}
+	var tried []string // those that were not selected count too, because they may call the others
+	for _, t := range s.State.Policies.Trials(s.Now) {
+		tried = append(tried, s.universe.Words.Name(t.Service))
+	}
+	if len(tried) > 0 {
+		out = append(out, "until its trial ends, "+count.List(tried, 5)+" may call any service and any address")
+	}
 	if names := s.inQuarantine(); len(names) > 0 {
 		out = append(out, "in quarantine, and shown with the permissions that return with the release: "+count.List(names, 5))
 	}

@@ -112,7 +112,8 @@ func (r *Run) planTrials(ctx context.Context) (plan Plan, _ error) {
 		switch {
 		case p.Expires != nil: // the trial is still running
 			until := p.Expires.Local().Format(time.Stamp)
-			plan.Notef("the trial of %s runs until %s; only calls that you allow are kept", r.Facts.Words.Name(p.Trial), until)
+			plan.Notef("the trial of %s runs until %s, and lets its new calls pass in any mode; only calls that you allow are kept",
+				r.Facts.Words.Name(p.Trial), until)
 		case !r.editable(ctx, ActivePolicy{Policy: p}.Key()): // its owner deletes it
 		case r.Opts.Out != "":
 			plan.Notef("the trial of %s has ended; you can remove its files", r.Facts.Words.Name(p.Trial))
