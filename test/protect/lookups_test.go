@@ -304,7 +304,7 @@ func TestPruningKeepsLookupInUse(t *testing.T) {
 	s.run(0, prune+" --accept breaks --dry-run; true", "stops: shop/db → api.vendor.example lookup")
 	s.run(0, remedy)
 	s.run(0, remedy, "no policy needs a change")
-	s.await(prune+" --dry-run; true", "removed: shop/db → api.vendor.example") // the edit has restarted the policy's idle time
+	s.await(prune+" --dry-run; true", "removes: shop/db → api.vendor.example") // the edit has restarted the policy's idle time
 	s.run(0, prune)
 	s.run(1, "bulkhead policy get shop/db -o yaml | grep dnsName")
 	s.resolves("api.vendor.example", true)

@@ -134,7 +134,7 @@ func TestExcessOfAddressBlocks(t *testing.T) {
   ingress: [{from: [{podSelector: {matchLabels: {app: api}}}], ports: [{port: 5432}]}],
   egress: [{to: [{ipBlock: {cidr: 198.51.100.0/24}}], ports: [{port: 25}]},
     {to: [{ipBlock: {cidr: 192.0.2.0/24}}], ports: [{port: 22}]}]`))
-	s.protect("", "--yes", "allows: shop/db → 198.51.100.0/24 TCP/25.")
+	s.protect("", "--yes", "were seen: shop/db → 198.51.100.0/24 TCP/25.")
 	s.protect("", narrowDB, "try narrower policies")
 	s.protect("", "--yes", narrowed, "never made")
 	s.expect(true, mail, backup)
@@ -155,7 +155,7 @@ func TestNarrowingKeepsDNSName(t *testing.T) {
 		}, c.Client, c.Server, nil, names)
 	}
 	s.apply("enforce", networkPolicy("chart", selectsDB+", ingress: [{}], egress: [{}]"))
-	s.protect("", narrowDB, "added: shop/db → backup.example.com TCP/443", "!0.0.0.0/0")
+	s.protect("", narrowDB, "adds: shop/db → backup.example.com TCP/443", "!0.0.0.0/0")
 	s.protect("", "--yes", narrowed)
 	s.expect(false, call{"shop/db", "203.0.113.7", 443})
 }

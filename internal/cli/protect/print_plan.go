@@ -59,10 +59,10 @@ func distinct(list []string) []string { return cli.Names(list, func(s string) st
 // printEdits prints what a step takes from the active policies, and the decisions and lookups that it overrides.
 func (r *run) printEdits(step *rollout.Step) {
 	for _, text := range step.Removes {
-		r.out().Toned(terminal.Loss, "removed: ", "%s", text)
+		r.out().Toned(terminal.Loss, "removes: ", "%s", text)
 	}
 	for _, text := range step.Adds {
-		r.out().Toned(terminal.Gain, "added: ", "%s", text)
+		r.out().Toned(terminal.Gain, "adds: ", "%s", text)
 	}
 	if r.Opts.Details {
 		r.printRules(step)
@@ -102,10 +102,17 @@ func (r *run) printEffect(b rollout.Batch) {
 	if b.Steps[0].Action == rollout.StartTrial && !r.Opts.Details {
 		return
 	}
+	narrowed := 0 // services
+	for _, step := range b.Steps {
+		if step.Action == rollout.Narrow {
+			narrowed += len(step.Services)
+		}
+	}
+
 	var effects []*api.Effect
 	for _, step := range b.Steps {
 		editsFew := slices.Contains([]rollout.Action{rollout.Update, rollout.Revise, rollout.Routes, rollout.Prune}, step.Action) ||
-			(step.Action == rollout.Narrow && len(step.Services) == 1)
+			(step.Action == rollout.Narrow && narrowed == 1)
 		if editsFew || r.Opts.Details {
 			effects = append(effects, &step.Effect)
 		} else {

@@ -38,7 +38,7 @@ func TestSharedReasons(t *testing.T) {
 		r.printConclusion()
 
 		for text, want := range map[string]int{
-			"no start": 1, "no job": 1, "run: create ": 3, "rollout restart": restarts,
+			"no start": 1, "no job": 1, "run: create ": 3, "rollout restart": 1, " deployment/": restarts,
 			"\nNext: bulkhead protect -n shop\n": 1,
 		} {
 			if got := strings.Count(out.String(), text); got != want {

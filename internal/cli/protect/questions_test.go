@@ -127,8 +127,8 @@ func TestAnswerIsChanged(t *testing.T) {
 	s.protect("", "--yes --answer "+shared+"=cluster", "revise the policies of shop/db", "\nevery pod ", finished)
 	s.expect(true, strangerCall, firstVisitor)
 	s.protect("", "--yes --answer "+shared+"=cluster", "!Plan: ", "!To answer", finished)
-	s.protect("", "--yes --answer "+shared+"=observed", "removed: every pod → shop/db TCP/5432", finished)
-	s.protect("", "--yes --answer "+published+"=nobody", "removed: 198.51.100.66/32 → shop/db TCP/5432", finished)
+	s.protect("", "--yes --answer "+shared+"=observed", "removes: every pod → shop/db TCP/5432", finished)
+	s.protect("", "--yes --answer "+published+"=nobody", "removes: 198.51.100.66/32 → shop/db TCP/5432", finished)
 	s.expect(false, strangerCall, firstVisitor)
 	s.expect(true, apiCall)
 }
@@ -159,7 +159,7 @@ func newWideShop(t *testing.T) *scene {
 func TestNarrow(t *testing.T) {
 	s := newWideShop(t)
 	s.protect("", "--yes --answer wide:shop/db=narrow", "shop/db TCP/5432 (called by", "!Plan: ", "!"+finished)
-	s.protect("narrow\nnobody\ny\n", "", "removed: every pod → shop/db TCP/9187", "only raise alerts", "Done.")
+	s.protect("narrow\nnobody\ny\n", "", "removes: every pod → shop/db TCP/9187", "only raise alerts", "Done.")
 	s.expect(true, strangerCall)
 	s.protect("", "--yes", "narrow the policies of shop/db", "The policies of shop/db allow calls that were never made", finished)
 	s.expect(true, apiCall, call{"192.0.2.5", "shop/db", 22}, call{"192.0.2.9", "shop/db", 9187})
@@ -169,7 +169,7 @@ func TestNarrow(t *testing.T) {
 
 func TestKeep(t *testing.T) {
 	s := newWideShop(t)
-	s.protect("", "--yes --answer wide:shop/db=keep", "Done.", "!removed")
+	s.protect("", "--yes --answer wide:shop/db=keep", "Done.", "!removes")
 	s.protect("", "--yes", "!To answer", "!Plan: ", finished)
 	s.expect(true, strangerCall, nextVisitor)
 }

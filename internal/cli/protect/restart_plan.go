@@ -78,11 +78,10 @@ func (r *run) printRestarts() {
 		r.out().Prose("Wait for the next deployment, or restart them, but %s.", rollout.RestartCost)
 	}
 	for _, downtime := range []bool{false, true} {
-		var services, commands []string
+		var services []string
 		for _, restart := range r.Report.Restarts {
 			if restart.Downtime == downtime {
 				services = append(services, restart.Service)
-				commands = append(commands, restart.Command)
 			}
 		}
 		if len(services) == 0 {
@@ -97,7 +96,7 @@ func (r *run) printRestarts() {
 			n = min(n, maxRestarts)
 		}
 		r.out().Item("restart  ", "%s: %s", effect, rollout.List(r.env.ShowAll(services[:n])))
-		r.printCommands([]string{strings.Join(commands[:n], " && ")})
+		r.printCommands([]string{strings.Join(r.Facts.RestartAll(services[:n], r.Opts.Kubernetes), " && ")})
 		if n < len(services) {
 			r.out().Item(indent, "For a command that restarts all %d, add --details.", len(services))
 		}

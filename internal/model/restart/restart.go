@@ -70,6 +70,31 @@ func Command(c Container) string {
 	return command
 }
 
+// Commands is like [Command] for several containers. It has one command for the controllers of each Kubernetes namespace.
+func Commands(list []Container) (commands []string) {
+	ofNamespace := map[string]int{} // the index of its command
+	for _, c := range list {
+		object := controllerOf(c)
+		if i, found := ofNamespace[c.Namespace]; found && object != "" {
+			commands[i] += " " + object
+			continue
+		}
+		if object != "" {
+			ofNamespace[c.Namespace] = len(commands)
+		}
+		commands = append(commands, Command(c))
+	}
+	return commands
+}
+
+// controllerOf returns the argument of "kubectl rollout restart" for a pod, or "".
+func controllerOf(c Container) string {
+	if kind := controllerKind(c.Labels); kind != "" && c.Controller != "" {
+		return kind + "/" + quote.Shell(c.Controller)
+	}
+	return ""
+}
+
 // ofStopped uses "start", which does nothing to a container that runs after all.
 func ofStopped(c Container) string {
 	project := c.Labels[composeProject]
@@ -83,11 +108,10 @@ func ofStopped(c Container) string {
 
 func ofPod(c Container) string {
 	kubectl := "kubectl -n " + quote.Shell(c.Namespace)
-	kind := controllerKind(c.Labels)
-	switch {
-	case kind != "" && c.Controller != "":
-		return kubectl + " rollout restart " + kind + "/" + quote.Shell(c.Controller)
-	case kind != "" || c.Operated:
+	switch object := controllerOf(c); {
+	case object != "":
+		return kubectl + " rollout restart " + object
+	case controllerKind(c.Labels) != "" || c.Operated:
 		return kubectl + " delete pod " + quote.Shell(c.Name)
 	}
 	// Unlike a deletion, this also brings back a pod that has no owner.

@@ -1,6 +1,9 @@
 package restart
 
-import "testing"
+import (
+	"slices"
+	"testing"
+)
 
 func TestCommand(t *testing.T) {
 	type labels = map[string]string
@@ -27,5 +30,22 @@ func TestCommand(t *testing.T) {
 		if got := Command(tt.c); got != tt.want {
 			t.Errorf("%+v: got %q, want %q", tt.c, got, tt.want)
 		}
+	}
+}
+
+func TestCommands(t *testing.T) {
+	pod := func(namespace, controller, label string) Container {
+		return Container{Engine: Kubernetes, Namespace: namespace, Name: "p", Controller: controller, Labels: map[string]string{label: "x"}}
+	}
+	got := Commands([]Container{
+		pod("shop", "web", "pod-template-hash"), pod("ops", "mon", "pod-template-hash"), pod("shop", "", "pod-template-hash"),
+		pod("shop", "db", "statefulset.kubernetes.io/pod-name"),
+	})
+	want := []string{
+		"kubectl -n shop rollout restart deployment/web statefulset/db", "kubectl -n ops rollout restart deployment/mon",
+		"kubectl -n shop delete pod p",
+	}
+	if !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
 	}
 }

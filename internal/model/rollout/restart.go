@@ -9,24 +9,34 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/text/terminal"
 )
 
-// Restart returns the command that restarts a workload of a service. The labels that controllers and engines add
-// identify its kind.
+// Restart returns the command that restarts a workload of a service.
 func (f *Facts) Restart(service string, kubernetes bool) []string {
-	i := slices.IndexFunc(f.Workloads, func(w api.Workload) bool { return w.Service == service })
-	if i < 0 {
-		return nil
-	}
-	w := f.Workloads[i]
-	if w.Restart != "" { // only its daemon knows the containers that share its network
-		return []string{w.Restart}
-	}
+	return f.RestartAll([]string{service}, kubernetes)
+}
 
-	c := restart.Container{Engine: engineOf(w), ID: w.ID, Name: w.Name, Labels: w.Labels, Operated: w.Operated}
-	c.Namespace, c.Controller = Split(service)
-	if kubernetes {
-		c.Engine = restart.Kubernetes
+// RestartAll returns the commands that together restart a workload of each of some services. The labels that controllers
+// and engines add identify its kind.
+func (f *Facts) RestartAll(services []string, kubernetes bool) (commands []string) {
+	var list []restart.Container
+	for _, service := range services {
+		i := slices.IndexFunc(f.Workloads, func(w api.Workload) bool { return w.Service == service })
+		if i < 0 {
+			continue
+		}
+		w := f.Workloads[i]
+		if w.Restart != "" { // only its daemon knows the containers that share its network
+			commands = append(commands, w.Restart)
+			continue
+		}
+
+		c := restart.Container{Engine: engineOf(w), ID: w.ID, Name: w.Name, Labels: w.Labels, Operated: w.Operated}
+		c.Namespace, c.Controller = Split(service)
+		if kubernetes {
+			c.Engine = restart.Kubernetes
+		}
+		list = append(list, c)
 	}
-	return []string{restart.Command(c)}
+	return append(commands, restart.Commands(list)...)
 }
 
 // engineOf returns the engine of a workload outside of Kubernetes.

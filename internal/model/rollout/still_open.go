@@ -32,7 +32,12 @@ func (r *Run) NoteOpen() (open []string) {
 	add("DNS", RestrictLookups, "DNS stays open for %s, so data can leave in the names of lookups", anyName)
 	add(words.Choose("calls from a pod's node", "calls from this host"), CloseNode, "containers on the host network reach every port of %s", r.openToNode())
 
-	if onHost := r.onHostNetwork(); len(onHost) > 0 {
+	switch onHost := r.onHostNetwork(); {
+	case len(onHost) == 0:
+	case r.Opts.All && r.Opts.Kubernetes: // every cluster has some, such as Bulkhead's own
+		open = append(open, "pods on the host network")
+		r.Report.Detailf("no policy applies to %s, on the host network", List(onHost))
+	default:
 		open = append(open, List(onHost)+" (on the host network)")
 	}
 	isLeftOut := func(m api.ServiceMode) bool { return !r.Opts.Selects(m.Service) && m.Mode != enforceMode }

@@ -92,18 +92,23 @@ func (r *Run) wideChoices() []api.Choice {
 		trial = "are in force as soon as the files are applied"
 	}
 	return []api.Choice{
-		{Name: narrowChoice, Effect: "replace these rules by the calls that were seen; the new rules " + trial},
-		{Name: exposure.Keep, Effect: "keep them, and do not ask again"},
+		{Name: narrowChoice, Effect: "allow only the calls that were seen; the new rules " + trial},
+		{Name: exposure.Keep, Effect: "change nothing, and do not ask again"},
 	}
 }
 
 func (w *wideness) askAboutService(service string, words directory.Words, choices []api.Choice) {
-	text := "The active policy of " + words.Name(service) + " allows more than the calls that were seen. Narrow it?"
+	var text string
 	for _, x := range w.policies {
-		text += fmt.Sprintf(" %s allows: %s.", policy.Key(x.PolicyName), partsText(x))
+		text += fmt.Sprintf("%s allows more than the calls that were seen: %s. ", policy.Key(x.PolicyName), partsText(x))
 	}
 	for _, d := range w.open {
-		text += fmt.Sprintf(" No policy restricts the calls %s it.", toOrFrom(d.String()))
+		text += fmt.Sprintf("No policy restricts the calls %s %s. ", toOrFrom(d.String()), words.Name(service))
+	}
+	if len(w.policies) == 1 && len(w.open) == 0 {
+		text += "Narrow it?"
+	} else {
+		text += "Narrow these permissions?"
 	}
 	w.Question = api.Question{ID: exposure.ServiceQuestion(service), Service: service, Text: text, Choices: choices}
 }
