@@ -91,7 +91,7 @@ func (a *app) printAlert(al *alert.Alert, sharesID bool) {
 	}
 	for _, p := range a.processesOf(al) {
 		if inSentences {
-			out.Prose("The calls came from %s.", p)
+			out.Prose("A call came from %s.", p)
 		} else {
 			out.Item("process    ", "%s", p)
 		}
