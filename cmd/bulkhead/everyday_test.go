@@ -1,6 +1,7 @@
 package main
 
 import (
+	"fmt"
 	"net/netip"
 	"regexp"
 	"strings"
@@ -36,6 +37,38 @@ func TestEverydayCommandsSpeakOfContainers(t *testing.T) {
 			t.Parallel()
 			followAlert(t, client, server)
 		})
+	}
+}
+
+func TestPlanNamesPlainContainers(t *testing.T) {
+	t.Parallel()
+	h := newLiveHost(t, true)
+	h.start("photos/db")
+	h.startPlain("backup")
+	h.call(flow.NewConnection, "backup", "photos/db")
+
+	_, out := h.run("protect -A --accept traffic,start --dry-run")
+	if !strings.Contains(out, "\nbackup  photos/db TCP/80\n") || clusterWord.MatchString(out) {
+		t.Errorf("got\n%s\nwant the call of backup, in the words of a host", out)
+	}
+}
+
+func TestExposureNamesTheProxyOfAClosedHost(t *testing.T) {
+	t.Parallel()
+	h := newLiveHost(t, true)
+	h.startPlain("broker")
+	broker := *h.node.Index.View().Workload("broker")
+	broker.HostPorts = []identity.HostPort{{Protocol: identity.TCP, Port: 1883, Target: 1883, Published: true}}
+	h.node.Index.Upsert(broker)
+	h.node.Index.SetNode([]netip.Addr{netip.MustParseAddr("192.0.2.1")})
+
+	for _, allowNode := range []bool{true, false} {
+		h.write("broker.yaml", fmt.Sprintf(`{apiVersion: bulkhead.dev/v1alpha1, kind: Policy, metadata: {name: broker},
+  spec: {podSelector: {}, policyTypes: [Ingress], allowNode: %t}}`, allowNode))
+		h.must("policy apply --yes --mode enforce -f DIR/broker.yaml")
+		if out := h.must("exposure broker"); strings.Contains(out, "docker-proxy") == allowNode {
+			t.Errorf("with allowNode %t: got\n%s", allowNode, out)
+		}
 	}
 }
 

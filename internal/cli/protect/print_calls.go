@@ -49,6 +49,7 @@ func (r *run) printCalls(rules []api.ProposedRule) {
 		if x.Direction == policy.Egress.String() {
 			client, server = server, client
 		}
+		client, server = r.env.Suggest(client), r.env.Suggest(server) // translated before the columns are aligned
 		if client == server {
 			server = "itself"
 		}
@@ -63,8 +64,13 @@ func (r *run) printCalls(rules []api.ProposedRule) {
 	}
 
 	r.printCallTable(calls)
+	footnotes := map[string][]string{} // the reasons, by the services that have them
 	for _, text := range slices.Sorted(maps.Keys(reasons)) {
-		r.out().Item("* ", "More than was seen for %s. %s", services(reasons[text]), text)
+		names := services(reasons[text])
+		footnotes[names] = append(footnotes[names], text)
+	}
+	for _, names := range slices.Sorted(maps.Keys(footnotes)) {
+		r.out().Item("* ", "More than was seen for %s. %s", names, strings.Join(footnotes[names], " "))
 	}
 	r.paragraph()
 }

@@ -19,6 +19,9 @@ import (
 const meshLimit = "in an ambient mesh, a peer that may use the tunnel on TCP/15008 reaches every TCP port; " +
 	"only the mesh's own policy can restrict those"
 
+// proxyLimit describes the exception for a service that is closed to its host.
+const proxyLimit = "while clients reach a published port through docker-proxy, this host can call that port too"
+
 // limits returns what applies to all services.
 func (s *survey) limits() (out []string) {
 	out = s.nodeLimits()
@@ -80,6 +83,10 @@ func (s *survey) lookupsOf(service identity.Service) *api.LookupExposure {
 func (s *survey) limitsOf(service identity.Service) (out []string) {
 	if slices.ContainsFunc(s.universe.Of(service), func(p *effect.Party) bool { return declared.InMesh(p.Workload) }) {
 		out = append(out, meshLimit)
+	}
+	publishes := slices.ContainsFunc(s.universe.Of(service), func(p *effect.Party) bool { return len(p.Workload.HostPorts) > 0 })
+	if publishes && s.universe.Words.Containers() && !s.opensToNode(service) {
+		out = append(out, proxyLimit)
 	}
 	var reachable []string
 	for _, p := range s.universe.Of(service) {
