@@ -87,8 +87,9 @@ func TestStateStaysFlat(t *testing.T) {
 			}
 		}
 
-		const noise = 192 << 10 // the capacity of slices and maps varies
-		if slices.Max(memory) > memory[0]+noise || slices.Max(traffic) > traffic[0]*11/10 {
+		// Memory reaches its plateau near the end of the first round, so the second is the baseline.
+		const noise = 128 << 10 // the capacity of slices and maps varies
+		if slices.Max(memory) > memory[1]+noise || slices.Max(traffic) > traffic[0]*11/10 {
 			t.Error("memory or gossip grows with the replacements")
 		}
 		t.Logf("for each %d replacements: %v bytes of memory, and %v bytes of gossip", round, memory, traffic)
