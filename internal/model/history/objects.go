@@ -67,9 +67,13 @@ func WithRecorded(h api.ObjectHistory, recorded []api.RecordedChange) api.Object
 func WithKept(h api.ObjectHistory, kept []api.ObjectChange) api.ObjectHistory {
 	own, first := h.Earlier, h.Since+1
 
-	// A new node finds all objects at its start. That is no change if their real ones are known.
-	if n := len(own); n > 0 && own[n-1].Late && !slices.ContainsFunc(own[n-1].Policies, func(e api.PolicyEdit) bool { return e.Before != "" }) {
-		own = own[:n-1]
+	// A new node finds all objects at its start, in several steps if their lists arrive one by one. That is no change if
+	// their real ones are known.
+	isFirstSight := func(c api.ObjectChange) bool {
+		return c.Late && !slices.ContainsFunc(c.Policies, func(e api.PolicyEdit) bool { return e.Before != "" })
+	}
+	for len(own) > 0 && isFirstSight(own[len(own)-1]) {
+		own = own[:len(own)-1]
 	}
 	if n := len(own); n > 0 {
 		first = own[n-1].Number

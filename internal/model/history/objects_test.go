@@ -1,0 +1,34 @@
+package history
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+)
+
+func TestWithKept(t *testing.T) {
+	found := func(number uint64, before string) api.ObjectChange {
+		return api.ObjectChange{Number: number, Late: true, Policies: []api.PolicyEdit{{Before: before}}}
+	}
+	kept := []api.ObjectChange{{Number: 20}, {Number: 10}}
+
+	for _, tt := range []struct {
+		name      string
+		own, kept []api.ObjectChange
+		want      []uint64
+	}{
+		{"a new node", []api.ObjectChange{found(30, "")}, kept, []uint64{20, 10}},
+		{"a start in two steps", []api.ObjectChange{found(31, ""), found(30, "")}, kept, []uint64{20, 10}},
+		{"an edit during a restart", []api.ObjectChange{found(31, "text"), found(30, "")}, kept, []uint64{31, 20, 10}},
+		{"the first node", []api.ObjectChange{found(31, ""), found(30, "")}, nil, []uint64{31, 30}},
+	} {
+		var got []uint64
+		for _, c := range WithKept(api.ObjectHistory{Since: 31, Earlier: tt.own}, tt.kept).Earlier {
+			got = append(got, c.Number)
+		}
+		if !slices.Equal(got, tt.want) {
+			t.Errorf("%s: got %v, want %v", tt.name, got, tt.want)
+		}
+	}
+}
