@@ -10,6 +10,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/directory"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/change"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/resolve"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/upstream"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/policy"
@@ -146,14 +147,8 @@ func (c *comparison) neighborRisks(e *flow.Edge) (out []string) {
 		}
 	}
 
-	addrs := []netip.Addr{e.Client.Addr}
-	if !e.Client.Addr.IsValid() {
-		for _, seen := range e.Addrs.Items {
-			addrs = append(addrs, seen.What)
-		}
-	}
-
-	for _, a := range addrs {
+	for _, client := range resolve.ClientsOf(c.View, e) {
+		a := client.Addr
 		if !slices.ContainsFunc(networks, func(p netip.Prefix) bool { return p.Contains(a) }) {
 			continue
 		}
