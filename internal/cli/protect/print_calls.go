@@ -66,11 +66,11 @@ func (r *run) printCalls(rules []api.ProposedRule) {
 	r.printCallTable(calls)
 	footnotes := map[string][]string{} // the reasons, by the services that have them
 	for _, text := range slices.Sorted(maps.Keys(reasons)) {
-		names := services(reasons[text])
+		names := strings.Join(reasons[text], " ")
 		footnotes[names] = append(footnotes[names], text)
 	}
 	for _, names := range slices.Sorted(maps.Keys(footnotes)) {
-		r.out().Item("* ", "More than was seen for %s. %s", names, strings.Join(footnotes[names], " "))
+		r.out().Item("* ", "More than was seen for %s. %s", services(strings.Fields(names)), strings.Join(footnotes[names], " "))
 	}
 	r.paragraph()
 }
