@@ -1,7 +1,9 @@
 package firewall
 
 import (
+	"context"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"net"
 	"net/netip"
@@ -9,6 +11,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"syscall"
 	"testing"
 	"time"
 
@@ -229,13 +232,28 @@ func echoUDP(c *net.UDPConn) {
 
 func deadline(want bool) time.Time { return time.Now().Add(kerneltest.Patience(want)) }
 
-// dial connects from inside the workload.
+// dial connects from inside the workload. The patience begins with the first packet, which a busy machine could otherwise
+// fail to send in time.
 func (w *testWorkload) dial(network string, to netip.AddrPort, patience time.Duration) (net.Conn, error) {
+	ctx, cancel := context.WithCancel(context.Background())
+	defer cancel()
+	timer := time.AfterFunc(kerneltest.Patience(true), cancel)
+	defer timer.Stop()
+	dialer := net.Dialer{Control: func(string, string, syscall.RawConn) error {
+		if network == "tcp" { // connecting sends no datagram
+			timer.Reset(patience)
+		}
+		return nil
+	}}
+
 	var c net.Conn
 	err := netns.Enter(w.path, func() (err error) {
-		c, err = (&net.Dialer{Timeout: patience}).Dial(network, to.String())
+		c, err = dialer.DialContext(ctx, network, to.String())
 		return err
 	})
+	if errors.Is(err, context.Canceled) {
+		err = os.ErrDeadlineExceeded
+	}
 	return c, err
 }
 
@@ -250,10 +268,11 @@ func (w *testWorkload) talks(network string, to netip.AddrPort, patience time.Du
 }
 
 func exchange(c net.Conn, what []byte, patience time.Duration) bool {
-	_ = c.SetDeadline(time.Now().Add(patience))
+	_ = c.SetDeadline(deadline(true)) // a probe that expects no response must still be sent
 	if _, err := c.Write(what); err != nil {
 		return false
 	}
+	_ = c.SetDeadline(time.Now().Add(patience))
 	buf := make([]byte, len(what))
 	for got := 0; got < len(what); {
 		n, err := c.Read(buf[got:])

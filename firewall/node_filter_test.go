@@ -106,11 +106,15 @@ func (l *filterLab) wantRejected(from, to *testWorkload, reset bool) {
 // wantRecords checks that the filter reports the client's four requests with a verdict.
 func (l *filterLab) wantRecords(verdict policy.Verdict, tcpPort uint16) {
 	l.t.Helper()
-	records, err := l.filter.Read()
-	l.check(err)
-	records = slices.DeleteFunc(records, func(r flow.Record) bool {
-		return r.Verdict != verdict || r.Workload != "server" || r.Client != l.client.addr(r.Client.Is6()) ||
-			r.Server != l.server.v4 && r.Server != l.server.v6 || r.Protocol == identity.TCP && r.Port != tcpPort
+	var records []flow.Record
+	wait.Until(l.t, "the records with verdict "+verdict.String(), func() (any, bool) { // no response shows that a denied packet has arrived
+		read, err := l.filter.Read()
+		l.check(err)
+		records = slices.DeleteFunc(append(records, read...), func(r flow.Record) bool {
+			return r.Verdict != verdict || r.Workload != "server" || r.Client != l.client.addr(r.Client.Is6()) ||
+				r.Server != l.server.v4 && r.Server != l.server.v6 || r.Protocol == identity.TCP && r.Port != tcpPort
+		})
+		return records, len(records) >= 4
 	})
 	if len(records) != 4 {
 		l.t.Errorf("records with verdict %v: %+v", verdict, records)
