@@ -78,16 +78,20 @@ func TestCallBetweenFormerReplicasBreaks(t *testing.T) {
 	e := callToCart("cart")
 	e.Clients.Items = []flow.Seen[flow.Member]{{What: flow.Member{Namespace: "shop", Name: "cart-old"}}}
 	e.Servers.Items = []flow.Seen[flow.Member]{{What: flow.Member{Namespace: "shop", Name: "cart"}}}
+	throughService := e
+	throughService.VIPs.Items = []flow.Seen[flow.Dialled]{{What: flow.Dialled{Key: identity.VIPKey{Addr: netip.MustParseAddr("10.96.0.7"), Protocol: e.Protocol, Port: 80}}}}
 
 	for rules, want := range map[string]string{
 		"ingress: []": "breaks shop/cart",
 		"ingress: [{from: [{podSelector: {matchLabels: {app: cart}}}]}]": "",
 		"ingress: [{from: [{ipBlock: {cidr: 10.0.0.0/24}}]}]":            "",
 	} {
-		s := shopState(t, api.ApplyRequest{})
-		p := planOf(t, s, api.ApplyRequest{Files: cartWith(rules), Mode: "enforce"})
-		if got := verdictChanges(Of(p, &Evidence{View: s.View, Edges: []flow.Edge{e}}, "")); got != want {
-			t.Errorf("%s: got %q, want %q", rules, got, want)
+		for name, edge := range map[string]flow.Edge{"directly": e, "through a Service": throughService} {
+			s := shopState(t, api.ApplyRequest{})
+			p := planOf(t, s, api.ApplyRequest{Files: cartWith(rules), Mode: "enforce"})
+			if got := verdictChanges(Of(p, &Evidence{View: s.View, Edges: []flow.Edge{edge}}, "")); got != want {
+				t.Errorf("%s, %s: got %q, want %q", rules, name, got, want)
+			}
 		}
 	}
 }

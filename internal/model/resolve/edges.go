@@ -208,6 +208,7 @@ func SeenEdge(view *identity.View, e *flow.Edge) simulate.Edge {
 		out.Port = vip.Port
 	} else {
 		out.Through(view, netip.AddrPortFrom(vip.Addr, vip.Port))
+		separateReplicas(&out, e)
 	}
 	return out
 }
