@@ -16,6 +16,7 @@ import (
 var questionKinds = []func(*suggester, identity.Service) []question{
 	(*suggester).askRanges,
 	(*suggester).askPublished,
+	(*suggester).askUnidentified,
 	(*suggester).askShared,
 	(*suggester).askRuns,
 	(*suggester).askScraper,

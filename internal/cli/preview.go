@@ -51,7 +51,12 @@ func (env *Env) PrintPreview(p api.Preview) {
 	env.PrintEffect(env.Out, p.Effect)
 	env.PrintRows("breaks", p.Breaks)
 	env.PrintRows("denies", fresh)
-	env.PrintRows("opens", p.Opens)
+	if env.Brief() && len(p.Opens) > LongReport { // the summary has counted them
+		env.PrintRows("opens", p.Opens[:LongReport])
+		env.Stdout().Prose("To list all calls that would open, add --details.")
+	} else {
+		env.PrintRows("opens", p.Opens)
+	}
 	for _, e := range p.Unknown {
 		env.PrintEdge("unknown", EdgeOfRow(&api.PreviewRow{Edge: e, Reason: "one of its endpoints cannot be identified"}))
 	}

@@ -223,6 +223,6 @@ func (d *doctor) healthyWorkloads(n int) {
 	if n == 0 {
 		d.report(checkOK, "workloads", "", "none yet")
 	} else {
-		d.report(checkOK, "workloads", "", "all have their rules and guards: %d", n)
+		d.report(checkOK, "workloads", "", "all have their rules: %d", n)
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/cli"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/rollout"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
@@ -69,6 +70,7 @@ func (r *run) confirm(b rollout.Batch) bool {
 		for _, step := range b.Steps {
 			if answer == "d" {
 				r.printRules(step)
+				cli.PrintEffectLines(r.out(), "", cli.EffectLines(r.env.ShowEffect(&step.Effect)))
 			} else {
 				r.printYAML(step.Policies)
 			}

@@ -41,7 +41,7 @@ func TestOneConfirmationIsOneChange(t *testing.T) {
 		},
 		"enforcing and narrowing": {
 			func(s *scene) { s.apply("learn", chartPolicy); s.protect("y\n", "--answer wide:shop/db=narrow") },
-			"-n shop", []string{"Enforce the policies", "narrow the policies"},
+			"-n shop", []string{"Enforce the policies", "narrow those of shop/db"},
 		},
 		"a first policy and an ended trial": {
 			func(s *scene) {

@@ -118,7 +118,7 @@ func TestNarrowingKeepsAnAnswerThatAWideRuleImplements(t *testing.T) {
 func TestNarrowingWithdrawsTheChoiceToKeep(t *testing.T) {
 	s := newShop(t)
 	s.apply("enforce", chartPolicy)
-	s.protect("", "--yes --answer wide:shop/db=keep", "record your answers")
+	s.protect("", "--yes --answer wide:shop/db=keep", "save your answers")
 	s.protect("", "--yes", noExcess)
 	s.protect("", narrowDB, "try narrower policies")
 	s.protect("", "--yes", narrowed)
@@ -155,7 +155,7 @@ func TestNarrowingKeepsDNSName(t *testing.T) {
 		}, c.Client, c.Server, nil, names)
 	}
 	s.apply("enforce", networkPolicy("chart", selectsDB+", ingress: [{}], egress: [{}]"))
-	s.protect("", narrowDB, "adds: shop/db → backup.example.com TCP/443", "!0.0.0.0/0")
+	s.protect("", narrowDB, "shop/db   backup.example.com TCP/443", "!0.0.0.0/0")
 	s.protect("", "--yes", narrowed)
 	s.expect(false, call{"shop/db", "203.0.113.7", 443})
 }

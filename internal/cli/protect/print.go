@@ -89,9 +89,12 @@ func (r *run) printTotals() {
 		}
 	}
 	totals := fmt.Sprintf("%d of %s enforced", enforced, cli.Plural(len(all), "service is", "services are"))
-	if waiting > 0 {
+	switch {
+	case waiting > 0 && waiting == len(all) && r.terminal != nil:
+		r.out().Prose("No service is ready.")
+	case waiting > 0:
 		r.out().Prose("%s, and %s waiting.", totals, cli.Plural(waiting, "is", "are"))
-	} else if enforced > 0 {
+	case enforced > 0:
 		r.out().Prose("%s.", totals)
 	}
 	if len(wide) > 0 {

@@ -20,6 +20,9 @@ const maxObserved = 120
 // outside is the name of all addresses that belong to no service.
 const outside = "outside"
 
+// everyNode is the peer of a proposed rule for all nodes.
+const everyNode = "every node"
+
 var peerNames = map[string]string{"every outside address": outside, policy.NetworkWorld: outside}
 
 // allowedPort is one entry of the table of calls. Both ends of a call may have a rule for it.
@@ -95,8 +98,15 @@ func withPorts(list []allowedPort, names []string, unseen bool) []allowedPort {
 // printCallTable prints a row for each client, first that of the outside. Unlike [cli.Env.Table], it wraps long rows.
 func (r *run) printCallTable(calls map[string]map[string][]allowedPort) {
 	const header = "CLIENT"
+	first := outside
+	if len(calls[outside]) > 0 && maps.EqualFunc(calls[outside], calls[everyNode], slices.Equal) { // nodes forward outside clients
+		first = "outside, nodes"
+		calls[first] = calls[outside]
+		delete(calls, outside)
+		delete(calls, everyNode)
+	}
 	clients := slices.SortedFunc(maps.Keys(calls), func(a, b string) int {
-		return cmp.Or(ordered.CompareBool(b == outside, a == outside), strings.Compare(a, b))
+		return cmp.Or(ordered.CompareBool(b == first, a == first), strings.Compare(a, b))
 	})
 	width := len(header)
 	for _, client := range clients {

@@ -58,11 +58,16 @@ func distinct(list []string) []string { return cli.Names(list, func(s string) st
 
 // printEdits prints what a step takes from the active policies, and the decisions and lookups that it overrides.
 func (r *run) printEdits(step *rollout.Step) {
-	for _, text := range step.Removes {
-		r.out().Toned(terminal.Loss, "removes: ", "%s", text)
+	// A user has just answered the question that names these rules, and sees them again before they are removed.
+	if step.Action != rollout.TryNarrow || r.terminal == nil || r.Opts.Details {
+		for _, text := range step.Removes {
+			r.out().Toned(terminal.Loss, "removes: ", "%s", text)
+		}
 	}
-	for _, text := range step.Adds {
-		r.out().Toned(terminal.Gain, "adds: ", "%s", text)
+	if len(step.Rules) == 0 || r.Opts.Details { // otherwise the table of calls has them
+		for _, text := range step.Adds {
+			r.out().Toned(terminal.Gain, "adds: ", "%s", text)
+		}
 	}
 	if r.Opts.Details {
 		r.printRules(step)
@@ -97,7 +102,8 @@ func (r *run) printRules(step *rollout.Step) {
 }
 
 // printEffect prints all that a batch allows anew, apart from a trial, whose notes sum that up. What is no longer allowed
-// follows from the new policies and the removed rules, so it needs --details unless a step edits only a few.
+// follows from the new policies and the removed rules, so it needs --details unless a step edits only a few. On a terminal,
+// the prompt offers it for a narrowing.
 func (r *run) printEffect(b rollout.Batch) {
 	if b.Steps[0].Action == rollout.StartTrial && !r.Opts.Details {
 		return
@@ -112,7 +118,7 @@ func (r *run) printEffect(b rollout.Batch) {
 	var effects []*api.Effect
 	for _, step := range b.Steps {
 		editsFew := slices.Contains([]rollout.Action{rollout.Update, rollout.Revise, rollout.Routes, rollout.Prune}, step.Action) ||
-			(step.Action == rollout.Narrow && narrowed == 1)
+			(step.Action == rollout.Narrow && narrowed == 1 && r.terminal == nil)
 		if editsFew || r.Opts.Details {
 			effects = append(effects, &step.Effect)
 		} else {

@@ -18,6 +18,7 @@ type waitGroup struct {
 	services     []string
 	remedies     [][]string // all are needed; each is a list of alternative commands
 	ifGone       bool       // see [rollout.Blocker.IfGone]
+	hasRemedy    bool       // a printed command shows the start or the job that was not seen
 	undecided    bool       // the reason is a call that the user has to allow or deny
 }
 
@@ -43,7 +44,8 @@ func (r *run) printBlockers() {
 			r.printWaitGroup(g)
 			services = ordered.Union(services, g.services)
 		}
-		if risk := groups[0].risk; risk != "" {
+		// The remedy for a start or a job that was not seen takes a moment, so a user needs no way around it.
+		if risk := groups[0].risk; risk != "" && (r.terminal == nil || r.Opts.Details || !groups[0].hasRemedy) {
 			r.out().Item(indent, "to accept the risk: %s", r.Command().Option("--accept", r.acceptValue(risk, services)))
 		}
 	}
@@ -54,11 +56,13 @@ func (r *run) printBlockers() {
 }
 
 func (r *run) printWaitGroup(g *waitGroup) {
-	services := rollout.List(r.env.ShowAll(g.services))
+	names := rollout.List(r.env.ShowAll(g.services))
 	if r.Opts.Details {
-		services = strings.Join(r.env.ShowAll(g.services), ", ")
+		names = strings.Join(r.env.ShowAll(g.services), ", ")
+	} else if g.risk == rollout.RiskStart && g.hasRemedy && r.Opts.Kubernetes { // the restart commands name them
+		names = services(r.env.ShowAll(g.services))
 	}
-	r.out().Warning("waiting  ", "%s: %s", services, g.text.Quoting(r.Report.Commands...))
+	r.out().Warning("waiting  ", "%s: %s", names, g.text.Quoting(r.Report.Commands...))
 	for _, commands := range g.remedies {
 		if g.ifGone {
 			r.out().Verbatim(indent+"if it is gone for good: ", commands[0])
@@ -113,6 +117,7 @@ func (r *run) waitGroups() (groups []*waitGroup) {
 				groups = append(groups, &waitGroup{reason: b.Reason, risk: b.Risk, text: b.Text(), ifGone: b.IfGone, undecided: undecided})
 			}
 			g := groups[i]
+			g.hasRemedy = len(b.Commands) > 0 && (b.Risk == rollout.RiskStart || b.Risk == rollout.RiskJob)
 			g.services = slices.Compact(append(g.services, s.Name))
 			known := slices.ContainsFunc(g.remedies, func(c []string) bool { return slices.Equal(c, b.Commands) })
 			if !known && !rollout.IsRestart(b) && b.Question == "" { // see printRestarts and printOpenQuestions

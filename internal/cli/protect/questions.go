@@ -13,17 +13,34 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/proposal"
 )
 
-// askQuestions asks the questions about one service. An empty line leaves a question open. Those that the plan does not
-// depend on are asked only with --details, apart from the ones that every run would raise again.
+// alwaysAsked has the kinds of question that a terminal asks even if the plan does not depend on them.
+var alwaysAsked = []string{proposal.Published, proposal.Wide, proposal.Proxy, proposal.Unidentified}
+
+// askQuestions asks the questions about one service. An empty line leaves a question open.
 func (r *run) askQuestions(list []api.Question) proposal.Answers {
 	answers := proposal.Answers{}
 	for _, group := range r.grouped(list) {
 		q := group[0]
-		if kind := proposal.ParseID(q.ID).Kind; q.Required || r.Opts.Details || slices.Contains([]string{proposal.Published, proposal.Wide, proposal.Proxy}, kind) {
+		if q.Required || r.Opts.Details || slices.Contains(alwaysAsked, proposal.ParseID(q.ID).Kind) {
 			maps.Copy(answers, r.askGroup(group))
 		}
 	}
 	return answers
+}
+
+// askNarrow implements [rollout.Run.AskNarrow].
+func (r *run) askNarrow(findings []string) string {
+	r.paragraph()
+	for _, text := range findings {
+		r.out().Prose("%s", text)
+	}
+	for {
+		answer := r.ask("Allow only the calls that were seen? Type narrow, keep, or each to decide one by one:")
+		if slices.Contains([]string{"", proposal.Narrow, proposal.Keep, rollout.EachChoice}, answer) {
+			return answer
+		}
+		r.out().Prose("To decide later, press Enter.")
+	}
 }
 
 // askGroup asks for one answer to all of some questions.
@@ -34,7 +51,7 @@ func (r *run) askGroup(group []api.Question) proposal.Answers {
 		answer := r.ask(prompt)
 		switch {
 		case answer == "":
-		case answer == "each" && group[0].Ports != "" && len(group) > 1:
+		case answer == rollout.EachChoice && group[0].Ports != "" && len(group) > 1:
 			for _, q := range group {
 				maps.Copy(answers, r.askGroup([]api.Question{q}))
 			}
@@ -115,11 +132,16 @@ func (r *run) introduce(group []api.Question) (prompt string) {
 	if isNew {
 		r.paragraph()
 		if r.terminal != nil {
-			r.out().Prose("Who may call these ports from outside? Type %s. To answer port by port, type each.", choices)
+			r.out().Prose("Who may call these ports from outside? Type %s.", choices)
 		} else {
 			r.out().Prose("Who may call these ports from outside? Answer %s.", choices)
 		}
 	}
+	if len(group) > 1 && r.terminal != nil && !r.offeredEach {
+		r.offeredEach = true
+		r.out().Prose("To answer port by port, type each.")
+	}
+
 	var ports, clients []string
 	for _, q := range group {
 		ports, clients = append(ports, q.Ports), ordered.Union(clients, r.env.ShowAll(q.Clients))

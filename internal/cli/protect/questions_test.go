@@ -159,9 +159,10 @@ func newWideShop(t *testing.T) *scene {
 func TestNarrow(t *testing.T) {
 	s := newWideShop(t)
 	s.protect("", "--yes --answer wide:shop/db=narrow", "shop/db TCP/5432 (called by", "!Plan: ", "!"+finished)
-	s.protect("narrow\nnobody\ny\n", "", "removes: every pod → shop/db TCP/9187", "only raise alerts", "Done.")
+	s.protect("narrow\nnobody\ny\n", "", "every pod → shop/db TCP/9187", "shop/api  shop/db TCP/5432", "only raise alerts", "Done.")
 	s.expect(true, strangerCall)
-	s.protect("", "--yes", "narrow the policies of shop/db", "The policies of shop/db allow calls that were never made", finished)
+	s.protect("", "--yes", "narrow the policies of shop/db", "removes: every pod → shop/db TCP/9187",
+		"The policies of shop/db allow calls that were never made", finished)
 	s.expect(true, apiCall, call{"192.0.2.5", "shop/db", 22}, call{"192.0.2.9", "shop/db", 9187})
 	s.expect(false, strangerCall, firstVisitor, call{"staging/api", "shop/db", 9187})
 	s.protect("", "--yes", "!To answer", "!Plan: ", finished)

@@ -87,15 +87,15 @@ func (r *run) printRestarts() {
 		if len(services) == 0 {
 			continue
 		}
-		effect := "without downtime"
+		heading := "Without downtime:"
 		if downtime {
-			effect = "with downtime"
+			heading = "With downtime:"
 		}
 		n := len(services)
 		if n > manyRestarts && !r.Opts.Details {
 			n = min(n, maxRestarts)
 		}
-		r.out().Item("restart  ", "%s: %s", effect, rollout.List(r.env.ShowAll(services[:n])))
+		r.out().Prose("%s", heading)
 		r.printCommands([]string{strings.Join(r.Facts.RestartAll(services[:n], r.Opts.Kubernetes), " && ")})
 		if n < len(services) {
 			r.out().Item(indent, "For a command that restarts all %d, add --details.", len(services))

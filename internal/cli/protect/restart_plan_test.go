@@ -53,7 +53,7 @@ func TestRestartsArePrintedTogether(t *testing.T) {
 	report := &rollout.Report{}
 	for _, name := range []string{"default/a", "default/b", "default/c"} {
 		f.Modes = append(f.Modes, api.ServiceMode{Service: name})
-		blocker := rollout.Blocker{Risk: rollout.RiskStart, Reason: "its start was not seen", Commands: f.Restart(name, false)}
+		blocker := rollout.Blocker{Risk: rollout.RiskStart, Reason: "the start was not seen", Commands: f.Restart(name, false)}
 		report.Services = append(report.Services, &rollout.Service{Name: name, Blockers: []rollout.Blocker{blocker}})
 	}
 	var out strings.Builder
@@ -63,11 +63,11 @@ func TestRestartsArePrintedTogether(t *testing.T) {
 	r.planRestarts(t.Context())
 	r.printBlockers()
 	r.printRestarts()
-	const want = `waiting  default/a, default/b, default/c: its start was not seen
+	const want = `waiting  default/a, default/b, default/c: the start was not seen
   to accept the risk: bulkhead protect -A --accept start
 
 Wait for the next deployment, or restart them, but a restart ends open connections, and data outside volumes can be lost.
-restart  with downtime: default/a, default/b, default/c
+With downtime:
   run: docker restart a-1 && docker restart b-1 && docker restart c-1
 `
 	if out.String() != want {

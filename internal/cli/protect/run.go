@@ -33,6 +33,7 @@ type run struct {
 	followUps   []api.Question // printed with the open questions
 	explained   []api.Choice   // so far
 	lastChoices string         // those of the latest question
+	offeredEach bool           // the answer each was explained for ports
 	open        []string       // see [rollout.Run.NoteOpen]
 	printed     bool           // the current paragraph has text
 }
@@ -47,7 +48,7 @@ func Run(ctx context.Context, env *cli.Env, o rollout.Options) (*rollout.Report,
 	}
 	if env.Interactive && !o.Yes && !o.DryRun && r.env.PrintsText() {
 		r.terminal = bufio.NewReader(env.In)
-		r.Ask, r.Opts.Attended = r.askQuestions, true
+		r.Ask, r.AskNarrow, r.Opts.Attended = r.askQuestions, r.askNarrow, true
 	}
 
 	do, conclusion := r.takeAll, r.printConclusion

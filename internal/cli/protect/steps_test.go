@@ -116,7 +116,7 @@ func TestLabelOfAnyNamespaceIsWide(t *testing.T) {
 func TestStepsOfOneRunEditOnePolicy(t *testing.T) {
 	s := newShop(t)
 	s.apply("enforce", sameNamespace+nativePolicy("db", selectsDB+", ingress: [{ports: [{port: 22}]}]"))
-	s.protect("", narrowShared+",wide:shop/db=keep", "record your answers", "try narrower policies", "!was changed")
+	s.protect("", narrowShared+",wide:shop/db=keep", "save your answers", "try narrower policies", "!was changed")
 	s.protect("", "--yes", narrowed)
 }
 

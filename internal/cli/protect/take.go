@@ -24,7 +24,7 @@ func (r *run) take(ctx context.Context, steps []*rollout.Step) error {
 		if err != nil {
 			return err
 		}
-		steps = rest
+		steps = r.Postpone(b, rest)
 	}
 	return nil
 }

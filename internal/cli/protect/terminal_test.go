@@ -17,7 +17,7 @@ func TestConfirmationAcceptsOnlyLittleTraffic(t *testing.T) {
 	s.accept = ""
 
 	s.protect("", "--yes", "too few calls", "!Plan: ")
-	s.protect("y\n", "", "shop/api, shop/db had little traffic", "Write 2 policies", "shop/old: its start was not seen", "!too few calls", "!--accept traffic")
+	s.protect("y\n", "", "shop/api, shop/db had little traffic", "Write 2 policies", "shop/old: the start was not seen", "!too few calls", "!--accept traffic")
 }
 
 func TestPortsAreAskedByService(t *testing.T) {
@@ -100,4 +100,25 @@ func TestTrialOfNewServiceCoversItsClients(t *testing.T) {
 
 	s.command("undo --yes")
 	s.expect(false, needed)
+}
+
+func TestWidePoliciesAreAskedTogether(t *testing.T) {
+	const joint = "each to decide one by one"
+	for name, tt := range map[string]struct {
+		replies string
+		want    []string
+	}{
+		"narrow": {"narrow\ny\n", []string{"Try narrower policies that only raise alerts for shop/api, shop/db?", "!Type narrow or keep"}},
+		"keep":   {"keep\ny\n", []string{"Save your answers about shop/api, shop/db,", "!narrower"}},
+		"each":   {"each\nkeep\nnarrow\ny\n", []string{"Save your answers about shop/api,", "only raise alerts for shop/db?"}},
+		"later":  {"\n", []string{"!Type narrow or keep", "!Done."}},
+		"a typo": {"y\nkeep\ny\n", []string{"Save your answers about shop/api, shop/db,"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newShop(t)
+			s.apply("enforce", networkPolicy("api", "podSelector: {matchLabels: {app: api}}, ingress: [{}]")+
+				networkPolicy("db", "podSelector: {matchLabels: {app: db}}, ingress: [{}]"))
+			s.protect(tt.replies, "", append(tt.want, joint, "NetworkPolicy shop/api allows", "No policy restricts the calls from shop/api, shop/db.")...)
+		})
+	}
 }

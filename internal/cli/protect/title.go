@@ -27,7 +27,24 @@ func (r *run) title(steps []*rollout.Step) string {
 		all.Effect.Changes = append(all.Effect.Changes, step.Effect.Changes...)
 		all.Change.Docs = append(all.Change.Docs, step.Change.Docs...)
 	}
+	if len(joined) == 2 {
+		if title := r.titleWithNarrowing(joined[0], joined[1]); title != "" {
+			return title
+		}
+	}
 	return strings.Join(cli.Names(joined, r.titleOf), ", and ")
+}
+
+// titleWithNarrowing returns a title that says only once what a step has in common with a narrowing, or "".
+func (r *run) titleWithNarrowing(first, second rollout.Step) string {
+	common := slices.DeleteFunc(slices.Clone(second.Services), func(s string) bool { return !slices.Contains(first.Services, s) })
+	switch {
+	case second.Action != rollout.Narrow || first.Action != rollout.Enforce || len(common) < len(second.Services):
+		return ""
+	case len(common) == len(first.Services):
+		return "narrow and enforce the policies of " + services(first.Services)
+	}
+	return r.titleOf(first) + ", and narrow those of " + services(common)
 }
 
 func (r *run) titleOf(step rollout.Step) string {
@@ -39,7 +56,7 @@ func (r *run) titleOf(step rollout.Step) string {
 		return "add the allowed calls to the policies of " + names
 	case rollout.Revise:
 		if len(step.Effect.Changes)+len(step.Rules) == 0 {
-			return "record your answers in the policies of " + names
+			return "save your answers about " + names + ", without changing a rule"
 		}
 		return "revise the policies of " + names + " for your answers"
 	case rollout.Try:

@@ -170,31 +170,43 @@ func TestTranscriptOfSevenServices(t *testing.T) {
 	s.learn(sevenServices)
 	x := record(t, s, "seven-services")
 
-	out := x.enter("bulkhead protect -n shop", "narrow", "outside", "narrow", "narrow", "narrow")
+	out := x.enter("bulkhead protect -n shop", "narrow", "outside")
 	s.work(sevenServices)
 	x.enter(x.next(out))
 
-	x.limit(2, 7, 700)
+	x.limit(2, 4, 400)
 	s.work(sevenServices)
 	s.expect(false, call{"shop/web", "shop/db", 5432}, call{"shop/cart", "203.0.113.7", 443}, call{"203.0.113.7", "shop/db", 5432})
 }
 
-// TestTranscriptOfTwoNamespaces is a first day with little traffic, and a wide policy.
+// TestTranscriptOfTwoNamespaces is a first day with little traffic, pods that are older than Bulkhead, and wide policies.
 func TestTranscriptOfTwoNamespaces(t *testing.T) {
-	s := newScene(t, "shop/auth", "shop/cache", "shop/cart", "shop/catalog", "shop/db", "shop/orders", "shop/web", "ops/metrics")
-	s.apply("learn", networkPolicy("db", "podSelector: {matchLabels: {app: db}}, ingress: [{from: [{namespaceSelector: {}}]}]"))
-	calls := slices.Clone(sevenServices)
+	s := newScene(t)
+	services := []string{"shop/auth", "shop/cache", "shop/cart", "shop/catalog", "shop/db", "shop/orders", "shop/web", "ops/metrics"}
+	for _, service := range services {
+		s.start(service, func(w *identity.Workload) { w.Adopted, w.ID = true, "old-"+w.ID })
+	}
+	s.apply("alert", networkPolicy("db", "podSelector: {matchLabels: {app: db}}, ingress: [{from: [{namespaceSelector: {}}]}]")+
+		networkPolicy("cache", "podSelector: {matchLabels: {app: cache}}, ingress: [{from: [{podSelector: {matchLabels: {app: cart}}}], ports: [{port: 6379}]}]"))
+	calls := append(slices.Clone(sevenServices), call{"shop/db", "ops/metrics", 4317}, call{"shop/cache", "ops/metrics", 4317})
 	for _, server := range []string{"auth", "cart", "catalog", "db", "orders", "web"} {
 		calls = append(calls, call{"ops/metrics", "shop/" + server, 9100})
 	}
 	s.work(calls)
 	x := record(t, s, "two-namespaces")
 
-	out := x.enter("bulkhead protect -A", "narrow", "outside")
+	out := x.enter("bulkhead protect -A")
+	clear(s.addrs)
+	for _, service := range services {
+		s.Index.Withdraw("old-"+service, identity.SourceCNI)
+		s.start(service)
+	}
+	s.work(calls)
+	out = x.enter(x.next(out), "narrow", "outside")
 	s.work(calls)
 	x.enter(x.next(out))
 
-	x.limit(2, 4, 450)
+	x.limit(3, 4, 400)
 	s.work(calls)
 	s.expect(false, call{"shop/web", "shop/db", 5432}, call{"shop/web", "shop/cache", 6379})
 }

@@ -37,7 +37,10 @@ func (c *comparison) dependencyRisks() (out []string) {
 		if d.Server != (flow.End{}) {
 			atRisk = c.beginsToDeny(&flow.Edge{Key: d.Key})
 		}
-		if atRisk {
+		if atRisk && d.Client == (flow.End{}) {
+			out = append(out, fmt.Sprintf("no client was seen on %s %s, so calls to it would be blocked",
+				directory.WordsOf(c.View).End(d.Server.String()), flow.PortName(d.Protocol, d.Port)))
+		} else if atRisk {
 			out = append(out, d.String())
 		}
 	}

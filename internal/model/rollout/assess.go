@@ -182,7 +182,7 @@ func (f *Facts) unready(m api.ServiceMode, o *Options) (out []Blocker) {
 	if !learning.StartSeen && (m.Workloads > 0 || learning.EnoughTraffic) {
 		out = append(out, Blocker{
 			Risk:     RiskStart,
-			Reason:   "its start was not seen, so the calls that it makes only then are missing",
+			Reason:   "the start was not seen, so calls may be missing",
 			Commands: f.Restart(m.Service, o.Kubernetes),
 		})
 	}

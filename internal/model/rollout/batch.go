@@ -52,6 +52,20 @@ func (r *Run) NextBatch(ctx context.Context, steps []*Step) (b Batch, rest []*St
 	return b, rest, nil
 }
 
+// Postpone returns the steps to take after a batch. A user who has begun to try narrower policies for some services
+// confirms their enforcement in the next run, together with the narrowing. Scripts keep their sequence of steps.
+func (r *Run) Postpone(taken Batch, rest []*Step) []*Step {
+	i := slices.IndexFunc(taken.Steps, func(s *Step) bool { return s.Action == TryNarrow && s.Taken() })
+	if i < 0 || !r.Opts.Attended {
+		return rest
+	}
+	isPostponed := func(s *Step) bool {
+		return s.Action == Enforce && !slices.ContainsFunc(s.Services, func(name string) bool { return !slices.Contains(taken.Steps[i].Services, name) })
+	}
+	r.Report.Steps = slices.DeleteFunc(slices.Clone(r.Report.Steps), isPostponed)
+	return slices.DeleteFunc(rest, isPostponed)
+}
+
 // isForeign reports whether a step edits a policy of another tool. It will only yield a patch, and must hold back no other.
 func (r *Run) isForeign(ctx context.Context, step *Step) bool {
 	return r.Opts.Out == "" && slices.ContainsFunc(step.Change.Docs, func(d Document) bool { return d.Edit != nil && !r.editable(ctx, d.Key) })

@@ -8,6 +8,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/proposal"
+	"github.com/bulkhead-firewall/bulkhead/internal/rules/reasons"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -90,6 +91,26 @@ func (r *Run) companions(proposal api.Proposal, service string) (out []Document)
 			out = append(out, proposed(p))
 		}
 		first = false
+	}
+	return out
+}
+
+// reasonsFor returns the proposed rules of a generated policy for the directions and ports of some of its permissions.
+// Only single, numbered ports are compared.
+func (d Document) reasonsFor(added []reasons.Permission) (out []api.ProposedRule) {
+	for _, rule := range d.Rules {
+		isAdded := func(port string) bool {
+			return slices.ContainsFunc(added, func(x reasons.Permission) bool {
+				_, ports := x.Text()
+				isSingle := x.Port != nil && x.Port.Port != nil && x.Port.Port.StrVal == "" && x.Port.EndPort == nil
+				return x.Direction.String() == rule.Direction && (!isSingle || port == "" || slices.Contains(ports, port))
+			})
+		}
+		onAllPorts := len(rule.Ports) == 0 && isAdded("")
+		rule.Ports = slices.DeleteFunc(slices.Clone(rule.Ports), func(port string) bool { return !isAdded(port) })
+		if rule.Peer != "" && (onAllPorts || len(rule.Ports) > 0) {
+			out = append(out, rule)
+		}
 	}
 	return out
 }

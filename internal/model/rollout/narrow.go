@@ -19,9 +19,10 @@ import (
 func (r *Run) planNarrowing(ctx context.Context, list []*wideness) (plan Plan, err error) {
 	groups := dependent(list)
 	intents := make([]api.Rework, len(groups))
+	rules := make([][]api.ProposedRule, len(groups))
 	for i := range groups {
 		groups[i] = r.withinFolder(ctx, &plan, groups[i])
-		if intents[i], err = r.narrowing(ctx, groups[i]); err != nil {
+		if intents[i], rules[i], err = r.narrowing(ctx, groups[i]); err != nil {
 			return plan, err
 		}
 	}
@@ -37,6 +38,9 @@ func (r *Run) planNarrowing(ctx context.Context, list []*wideness) (plan Plan, e
 			r.addNarrowed(&plan, step, w, result)
 		}
 		step.Adds = append(step.Adds, result.Added...)
+		if len(result.docs) > 0 {
+			step.Rules = append(step.Rules, result.written(rules[i])...)
+		}
 		if c.Shadow {
 			if result.docs, err = shadowsFor(result.docs); err != nil {
 				return plan, err
@@ -123,8 +127,8 @@ func (r *Run) addNarrowed(plan *Plan, step *Step, w *wideness, result reworked) 
 }
 
 // narrowing returns the intent that removes the wide parts of some questions, and gives their services the generated
-// rules for the ports on which they lose permissions.
-func (r *Run) narrowing(ctx context.Context, group []*wideness) (intent api.Rework, err error) {
+// rules for the ports on which they lose permissions. It also returns the reasons for those rules.
+func (r *Run) narrowing(ctx context.Context, group []*wideness) (intent api.Rework, rules []api.ProposedRule, err error) {
 	lost := map[string][]reasons.Permission{} // by service
 	for _, w := range group {
 		var removed []reasons.Permission
@@ -150,27 +154,30 @@ func (r *Run) narrowing(ctx context.Context, group []*wideness) (intent api.Rewo
 	for _, service := range slices.Sorted(maps.Keys(lost)) {
 		docs, err := r.generate(ctx, service)
 		if err != nil {
-			return intent, err
+			return intent, nil, err
 		}
 		_, overruled, err := r.splitAnswerRules(ctx, service)
 		if err != nil {
-			return intent, err
+			return intent, nil, err
 		}
 		v, err := r.revisionOf(ctx, service)
 		if err != nil {
-			return intent, err
+			return intent, nil, err
 		}
 		if len(docs) > 0 {
 			contradicted := r.removeContradicted(&intent, service, v, lost[service])
-			r.replace(&intent, service, docs, slices.Concat(lost[service], contradicted), overruled, v)
+			rules = append(rules, r.replace(&intent, service, docs, slices.Concat(lost[service], contradicted), overruled, v)...)
 		}
 	}
-	return intent, nil
+	return intent, rules, nil
 }
 
 // replace adds to an intent the generated rules of a service that replace lost permissions, and the new answers in v
-// with their rules. The rule of an overruled answer replaces only those whose peers can overlap its own.
-func (r *Run) replace(intent *api.Rework, service string, generated []Document, lost []reasons.Permission, overruled []api.Addition, v *revision) {
+// with their rules. The rule of an overruled answer replaces only those whose peers can overlap its own. It returns
+// the reasons for what it adds.
+func (r *Run) replace(intent *api.Rework, service string, generated []Document, lost []reasons.Permission, overruled []api.Addition,
+	v *revision,
+) []api.ProposedRule {
 	fresh := ParseOne(generated[0].Text)
 	add := api.Addition{Service: service, YAML: generated[0].Text, Permissions: v.permissions()}
 	for _, x := range reasons.Allowed(fresh) {
@@ -192,8 +199,11 @@ func (r *Run) replace(intent *api.Rework, service string, generated []Document, 
 	}
 	intent.Add = append(intent.Add, add)
 
+	added := slices.DeleteFunc(reasons.Allowed(fresh), func(x reasons.Permission) bool { return !slices.Contains(add.Permissions, x.Key()) })
+	rules := generated[0].reasonsFor(added)
 	for _, companion := range generated[1:] {
 		intent.Create = append(intent.Create, companion.Text)
+		rules = append(rules, companion.reasonsFor(permissionsIn(companion.Text))...)
 	}
 	answers := proposal.Recorded(fresh)
 	for _, id := range slices.Sorted(maps.Keys(answers)) {
@@ -201,6 +211,7 @@ func (r *Run) replace(intent *api.Rework, service string, generated []Document, 
 			intent.Record = append(intent.Record, api.Answer{Service: service, Question: id, Choice: answers[id]})
 		}
 	}
+	return rules
 }
 
 // shadowsFor returns the documents that try edits as shadows.

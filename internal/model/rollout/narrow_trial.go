@@ -247,7 +247,7 @@ func (r *Run) endangersOtherEngine(plan *Plan, step *Step) bool {
 		}
 	}
 	if r.Opts.Kubernetes {
-		step.Risks = append(step.Risks, "if another engine enforces your NetworkPolicies, it may block calls that only Bulkhead's policies allow")
+		step.Risks = append(step.Risks, "if your network plugin also enforces NetworkPolicies, it may block the calls that the removed rules allowed")
 	}
 	return false
 }

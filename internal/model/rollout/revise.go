@@ -2,6 +2,7 @@ package rollout
 
 import (
 	"context"
+	"net/netip"
 	"slices"
 	"strconv"
 	"strings"
@@ -79,7 +80,7 @@ func (r *Run) answered(ctx context.Context, plan *Plan, s *Service) ([]Document,
 		s.Block(nil, Blocker{Reason: "your answer cannot be applied to its policies: " + obstacle})
 	}
 	if len(docs) > 0 {
-		docs[0].Rules = results[0].written(v.reasons(added))
+		docs[0].Rules = results[0].written(v.generated.reasonsFor(added))
 		for _, x := range removed {
 			docs[0].Removes = append(docs[0].Removes, exposure.Describe(r.Facts.Words, s.Name, x))
 		}
@@ -113,6 +114,9 @@ func (v *revision) contradicts(x reasons.Permission, why reasons.Reason) bool {
 		return r.Reason == api.ReasonOpen && r.Direction == x.Direction.String()
 	})
 	return slices.ContainsFunc(v.answered, func(q api.Question) bool {
+		if proposal.ParseID(q.ID).Kind == proposal.Unidentified { // it says nothing about other clients of the ports
+			return isAbout(q, x) && denies(q) && namesClient(q, x.Peer)
+		}
 		return isAbout(q, x) && ((isBroad(x) && !leftOpen) || (isOutside(x.Peer) && (denies(q) || why.Name == proposal.Published)))
 	})
 }
@@ -139,15 +143,13 @@ func (v *revision) implements(q api.Question, x reasons.Permission) bool {
 	})
 }
 
-// reasons returns the proposed rules for the directions and ports of added permissions. Only single ports are compared.
-func (v *revision) reasons(added []reasons.Permission) []api.ProposedRule {
-	return slices.DeleteFunc(slices.Clone(v.generated.Rules), func(r api.ProposedRule) bool {
-		return r.Peer == "" || !slices.ContainsFunc(added, func(x reasons.Permission) bool {
-			_, ports := x.Text()
-			singlePort := x.Port != nil && x.Port.Port != nil && x.Port.EndPort == nil
-			return x.Direction.String() == r.Direction && (!singlePort || len(r.Ports) == 0 || intersect(r.Ports, ports))
-		})
-	})
+// namesClient reports whether a peer is just the address of a client in the evidence of a question.
+func namesClient(q api.Question, p *policy.Peer) bool {
+	if p == nil || p.IPBlock == nil {
+		return false
+	}
+	block, err := netip.ParsePrefix(p.IPBlock.CIDR)
+	return err == nil && block.IsSingleIP() && slices.ContainsFunc(q.Evidence, func(c api.Connection) bool { return c.Client == block.Addr().String() })
 }
 
 // isOutside reports whether a peer names clients that are not workloads.

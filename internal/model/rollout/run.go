@@ -56,6 +56,8 @@ type Run struct {
 	Owners  Owners // nil if the run may change every object
 	// Ask returns the user's choices for some of the questions about one service. It is nil if the user cannot be asked.
 	Ask func([]api.Question) proposal.Answers
+	// AskNarrow is like Ask for one answer to several questions about excess. It may also return [EachChoice].
+	AskNarrow func(findings []string) string
 
 	Written proposal.Answers // the answers recorded in the files of the output directory
 

@@ -29,7 +29,7 @@ func (r *Run) NoteOpen() (open []string) {
 			anyName = append(anyName, s.Name)
 		}
 	}
-	add("DNS", RestrictLookups, "DNS stays open for %s, so data can leave in the names of lookups", anyName)
+	add("DNS lookups", RestrictLookups, "DNS stays open for %s, so data can leave in the names of lookups", anyName)
 	add(words.Choose("calls from a pod's node", "calls from this host"), CloseNode, "containers on the host network reach every port of %s", r.openToNode())
 
 	switch onHost := r.onHostNetwork(); {

@@ -3,15 +3,12 @@ package rollout
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/directory"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/exposure"
 	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
-	"github.com/bulkhead-firewall/bulkhead/internal/rules/policytext"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 	"github.com/bulkhead-firewall/bulkhead/policy"
@@ -86,74 +83,23 @@ func (r *Run) waitingJobs(p *ActivePolicy) (out []string) {
 	return out
 }
 
-func (r *Run) wideChoices() []api.Choice {
-	trial := "only raise alerts at first"
-	if r.Opts.Out != "" {
-		trial = "are in force as soon as the files are applied"
-	}
-	return []api.Choice{
-		{Name: narrowChoice, Effect: "allow only the calls that were seen; the new rules " + trial},
-		{Name: exposure.Keep, Effect: "change nothing, and do not ask again"},
-	}
-}
-
-func (w *wideness) askAboutService(service string, words directory.Words, choices []api.Choice) {
-	var text string
-	for _, x := range w.policies {
-		text += fmt.Sprintf("%s allows more than the calls that were seen: %s. ", policy.Key(x.PolicyName), partsText(x))
-	}
-	for _, d := range w.open {
-		text += fmt.Sprintf("No policy restricts the calls %s %s. ", toOrFrom(d.String()), words.Name(service))
-	}
-	if len(w.policies) == 1 && len(w.open) == 0 {
-		text += "Narrow it?"
-	} else {
-		text += "Narrow these permissions?"
-	}
-	w.Question = api.Question{ID: exposure.ServiceQuestion(service), Service: service, Text: text, Choices: choices}
-}
-
-func (f *Facts) sharedWideness(p *ActivePolicy, x api.PolicyExcess, choices []api.Choice) *wideness {
-	w := &wideness{services: p.Selects, policies: []api.PolicyExcess{x}}
-	w.Question = api.Question{
-		ID:      exposure.PolicyQuestion(p.Key()),
-		Service: p.Selects[0],
-		Text:    fmt.Sprintf("%s allows more than the calls that were seen, and keeps %s open. Narrow it? It allows: %s.", p.Key(), f.list(p.Selects), partsText(x)),
-		Choices: choices,
-	}
-	if len(x.Parts) == len(policytext.Parts(slices.Concat(p.parsed.Spec.Ingress, p.parsed.Spec.Egress)...)) {
-		remove := api.Choice{Name: removeChoice, Effect: "like narrow, and delete the policy, so that it no longer restricts future " + f.Words.Pod() + "s"}
-		w.Choices = append(slices.Clip(w.Choices), remove)
-	}
-	return w
-}
-
-func partsText(x api.PolicyExcess) string {
-	var texts []string
-	for _, part := range x.Parts {
-		texts = append(texts, part.Text)
-	}
-	return strings.Join(texts, "; ")
-}
-
 // decideWide raises the questions about excess, and returns them. While narrower policies are tried for a service, its
 // questions wait, and an answer that contradicts the trial ends it.
 func (r *Run) decideWide(ctx context.Context, plan *Plan) (questions []api.Question, err error) {
 	r.trials = r.narrowTrials()
-	updated := map[string]bool{} // a denied call is more urgent than any question
-	for _, s := range r.Report.Services {
-		updated[s.Name] = s.Next == Update
-	}
-
+	var due []*wideness
 	for _, w := range r.findWide(plan) {
 		questions = append(questions, w.Question)
 		if r.waitsForTrial(plan, w) {
 			continue
 		}
-		w.Answer = r.allAnswers()[w.ID]
-		if w.Answer == "" && slices.ContainsFunc(w.services, func(service string) bool { return updated[service] }) {
-			continue
+		if w.Answer = r.allAnswers()[w.ID]; w.Answer != "" || !r.isPremature(w) {
+			due = append(due, w)
 		}
+	}
+	r.askTogether(plan, due)
+
+	for _, w := range due {
 		if w.Question = r.raise(plan, w.Question)[0]; w.Answer == "" {
 			r.undecided = ordered.Union(r.undecided, w.services)
 			continue

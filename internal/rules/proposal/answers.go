@@ -24,6 +24,9 @@ const Annotation = "bulkhead.dev/answers"
 // Proxy is the kind of question that asks whether a service may call backends that are added in the future.
 const Proxy = "proxy"
 
+// Unidentified is the kind of question about the clients of a service that may be workloads which were never identified.
+const Unidentified = "unidentified"
+
 // The kinds of question about the outside peers on one port of a service.
 const (
 	Published = "published" // who may call it
