@@ -123,6 +123,9 @@ func TestComposeJobUsesItsOwnWords(t *testing.T) {
 	u.do("protect -n photos"+accept, "photos/web → photos/db TCP/81 needs a decision", "bulkhead allow photos/web photos/db TCP/81$")
 	look()
 
+	if code, out := u.run("allow outside photos/db 81"); !isFailure(code) || !strings.Contains(out, "write: world") {
+		t.Errorf("allow outside: exit code %d, want a failure that names the argument world\n%s", code, out)
+	}
 	u.do("allow photos/web photos/db 81")
 	u.do("protect -n photos"+accept, "closing the project")
 	u.do("protect -n photos --close" + accept)

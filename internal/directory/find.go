@@ -196,6 +196,11 @@ func (e *Error) Error() string {
 
 // Hint returns the advice for a name that stands for nothing.
 func (e *Error) Hint() string {
+	// Output says "outside". As an argument, that would open a port to everyone once a service of this name is gone.
+	if strings.HasSuffix(e.Name, "/outside") {
+		return "for every outside address, write: world"
+	}
+
 	switch len(e.Candidates) {
 	case 0:
 		return "list services with: bulkhead mode"
