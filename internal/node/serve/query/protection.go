@@ -113,22 +113,22 @@ func withoutDaemon(view *identity.View) []string {
 		count.Of(len(pods), "pod has", "pods have"), apirow.FirstNames(pods))}
 }
 
-// enforcedNowhere returns a warning that names the policies of the Kubernetes API that select pods, but none in mode
-// enforce. The emergency switch has its own warning.
+// enforcedNowhere returns a warning that names the policies of the Kubernetes API that select only pods in mode
+// learn, and so have no effect. Mode alert is a step of every rollout, and the emergency switch has its own warning.
 func enforcedNowhere(s *state.State) []string {
 	if s.Emergency() {
 		return nil
 	}
-	enforced := map[policy.Key]bool{} // has every policy that selects a pod
+	inUse := map[policy.Key]bool{} // has every policy that selects a pod
 	for _, w := range s.View.Workloads {
 		for _, dir := range []policy.Direction{policy.Ingress, policy.Egress} {
 			for _, p := range s.Policies.Set.About(w, dir) {
-				enforced[p.Key()] = enforced[p.Key()] || s.Enforces(w)
+				inUse[p.Key()] = inUse[p.Key()] || s.ModeOf(identity.Peer{Kind: identity.Pod, Workload: w}) != policy.Learn
 			}
 		}
 	}
 	var names []string
-	for key, anywhere := range enforced {
+	for key, anywhere := range inUse {
 		if !anywhere && s.Policies.ByRef[state.PolicyRef{Key: key}].From == state.SourceKubernetes {
 			names = append(names, key.String())
 		}

@@ -109,3 +109,15 @@ func TestUnsignedLabelsOnlyTighten(t *testing.T) {
 		t.Errorf("modes %s and %s, want alert and enforce", db, web)
 	}
 }
+
+func TestOnlyPoliciesWithoutEffectAreWarnedAbout(t *testing.T) {
+	var server livetest.Server
+	server.Apply(t, "{apiVersion: networking.k8s.io/v1, kind: NetworkPolicy, metadata: {name: all, namespace: shop}, spec: {podSelector: {}}}")
+	n, _ := nodetest.Follow(t, t.TempDir(), livetest.Kubeconfig(t, server.Start(t, nil)))
+	n.Index.Upsert(identity.Workload{ID: "db", Namespace: "shop", Name: "db-1", Service: identity.Service{Namespace: "shop", Name: "db"}, Source: identity.SourceCNI})
+
+	for _, step := range [][2]string{{"learn", "1 policy is enforced nowhere"}, {"alert", ""}, {"enforce", ""}} {
+		server.Apply(t, shop(step[0], ""))
+		awaitModes(t, n, step[0]+" "+step[0], step[1])
+	}
+}
