@@ -44,7 +44,7 @@ func (s *suggester) askResolver(svc identity.Service) (q question, isResolver bo
 	var names []string
 	for _, user := range slices.SortedFunc(maps.Keys(users), compareServices) {
 		n := need{peer: End{Kind: identity.Pod, Service: user}, ports: dns}
-		n.reason = inferred("declared", "it is the configured resolver of this client.")
+		n.reason = inferred("declared", "its clients are configured to use it as their resolver.")
 		configured.needs = append(configured.needs, n)
 		names = append(names, s.display(user))
 		if user.Namespace == svc.Namespace { // any pod can name any address, so other namespaces need the answer

@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/model/rollout"
 )
 
 // policies returns the texts of all policies and shadows, and the modes.
@@ -85,7 +87,9 @@ func TestOneConfirmationIsOneChange(t *testing.T) {
 
 func TestWhatBlocksHasItsOwnConfirmation(t *testing.T) {
 	s := newShop(t)
+	s.clock.Store(time.Now().Add(-2 * rollout.ShortTrial).Unix())
 	s.protect("", "--yes")
+	s.clock.Store(time.Now().Add(-time.Minute).Unix())
 	s.start("shop/web")
 	s.dial(call{"shop/web", "198.51.100.7", 443})
 
@@ -93,4 +97,27 @@ func TestWhatBlocksHasItsOwnConfirmation(t *testing.T) {
 	if got := s.policies(); got["shop/web"] != "alert" || got["shop/db"] != "alert" {
 		t.Errorf("got %v, want only the first change", got)
 	}
+}
+
+func TestBriefTrialsAreEnforcedTogether(t *testing.T) {
+	s := newShop(t)
+	s.protect("", "--yes")
+	s.start("shop/web")
+	s.dial(call{"shop/web", "198.51.100.7", 443})
+
+	s.protect("y\ny\n", "", "Write 1 policy in mode alert? [", "!Enforce", "repeat: bulkhead protect")
+	s.protect("y\n", "", "Enforce the policies of shop/api, shop/db, shop/web? [", finished)
+}
+
+func TestAllowedCallCostsNoRunOfNarrowing(t *testing.T) {
+	s := newShop(t)
+	s.apply("alert", networkPolicy("db", "podSelector: {matchLabels: {app: db}}, ingress: [{from: [{podSelector: {}}]}]"))
+	s.dial(strangerCall)
+	s.Observer.ReviewNow()
+
+	s.protect("a\ny\nnarrow\ny\n", "", "Add the allowed calls to the policies of shop/db? [", "try narrower policies")
+	s.protect("y\n", "", "narrow those of shop/db? [", finished)
+	s.start("shop/new")
+	s.expect(true, apiCall, strangerCall)
+	s.expect(false, call{"shop/new", "shop/db", 5432})
 }

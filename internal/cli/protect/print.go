@@ -92,7 +92,7 @@ func (r *run) printTotals() {
 	switch {
 	case waiting > 0 && waiting == len(all) && r.terminal != nil:
 		r.out().Prose("No service is ready.")
-	case waiting > 0:
+	case waiting > 0 && (enforced > 0 || r.terminal == nil): // otherwise the list of those that wait says it all
 		r.out().Prose("%s, and %s waiting.", totals, cli.Plural(waiting, "is", "are"))
 	case enforced > 0:
 		r.out().Prose("%s.", totals)
@@ -147,7 +147,7 @@ func (r *run) printNext() {
 			r.out().Prose("To check what the services can reach, see: %s", see)
 		}
 	case r.Report.Next == "":
-	case has(func(s *rollout.Step) bool { return s.Tries() && s.Taken() }):
+	case len(r.Report.Restarts) == 0 && has(func(s *rollout.Step) bool { return s.Tries() && s.Taken() }):
 		r.out().Prose("When your backups and weekly jobs have run, repeat: %s", next)
 	case len(r.Report.Steps) > 0 && !has(func(s *rollout.Step) bool { return s.State != rollout.Planned }):
 		r.out().Prose("Nothing was changed. Next: %s", next)

@@ -184,7 +184,7 @@ func (r *run) printOutlook(steps []*rollout.Step) {
 			r.out().Prose(missingCalls[risk], services(affected[risk]))
 		}
 	}
-	if enforces >= 0 {
+	if enforces >= 0 || slices.ContainsFunc(steps, func(s *rollout.Step) bool { return s.Action == rollout.Narrow }) {
 		r.out().Prose("Missing calls will be blocked.")
 	}
 	if slices.ContainsFunc(steps, func(s *rollout.Step) bool { return s.Action == rollout.Try }) {
@@ -198,9 +198,11 @@ func (r *run) printTried(since time.Time) {
 	const short = "No call was missing in %s. That is too short to see a nightly job."
 	switch age := time.Since(since); {
 	case since.IsZero():
+	case age < time.Minute:
+		r.out().Prose(short, cli.Plural(max(0, int(age.Seconds())), "second", "seconds"))
 	case age < 2*time.Hour:
-		r.out().Prose(short, cli.Plural(max(1, int(age.Minutes())), "minute", "minutes"))
-	case age < day:
+		r.out().Prose(short, cli.Plural(int(age.Minutes()), "minute", "minutes"))
+	case age < rollout.ShortTrial:
 		r.out().Prose(short, cli.Plural(int(age.Hours()), "hour", "hours"))
 	default:
 		r.out().Prose("No call was missing in %s.", cli.Plural(int(age/day), "day", "days"))

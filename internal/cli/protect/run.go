@@ -89,10 +89,14 @@ func (r *run) warnOfIgnored() {
 
 // takeAll is a run that takes the next step of every service, and then the optional ones that the flags request.
 func (r *run) takeAll(ctx context.Context) error {
-	if err := r.review(ctx); err != nil {
+	decided, err := r.review(ctx)
+	if err != nil {
 		return err
 	}
 	taken, err := r.withdrawRefused(ctx)
+	if err == nil && decided && r.Opts.Out == "" {
+		err = r.takeUpdates(ctx, &taken)
+	}
 	if err == nil {
 		err = r.takeNext(ctx)
 	}
@@ -131,12 +135,26 @@ func (r *run) checkAnswers(ctx context.Context) error {
 	return r.CheckPublishedPorts(ctx, &now)
 }
 
-// review assesses the services, and asks for the decisions that they need.
-func (r *run) review(ctx context.Context) error {
+// review assesses the services, and asks for the decisions that they need. It reports whether the user made one.
+func (r *run) review(ctx context.Context) (decided bool, err error) {
 	if err := r.refresh(ctx); err != nil {
+		return false, err
+	}
+	if decided, err = r.askReviews(ctx); err != nil || !decided {
+		return false, err
+	}
+	return true, r.refresh(ctx)
+}
+
+// takeUpdates writes the calls that the user has just allowed ahead of the other steps, so that their services can be
+// narrowed in the same run. It adds that step to taken.
+func (r *run) takeUpdates(ctx context.Context, taken *rollout.Plan) error {
+	if first, err := r.PlanUpdates(ctx); err != nil || !first {
 		return err
 	}
-	if decided, err := r.askReviews(ctx); err != nil || !decided {
+	err := r.take(ctx, r.Report.Steps)
+	taken.Steps = append(taken.Steps, slices.DeleteFunc(r.Report.Steps, func(s *rollout.Step) bool { return !s.Taken() })...)
+	if r.Report = rollout.NewReport(); err != nil {
 		return err
 	}
 	return r.refresh(ctx)

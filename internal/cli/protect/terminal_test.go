@@ -109,10 +109,10 @@ func TestWidePoliciesAreAskedTogether(t *testing.T) {
 		want    []string
 	}{
 		"narrow": {"narrow\ny\n", []string{"Try narrower policies that only raise alerts for shop/api, shop/db?", "!Type narrow or keep"}},
-		"keep":   {"keep\ny\n", []string{"Save your answers about shop/api, shop/db,", "!narrower"}},
+		"keep":   {"keep\ny\n", []string{"Save your answers about shop/api, shop/db?", "!narrower", "Still open: all calls from shop/api, shop/db,"}},
 		"each":   {"each\nkeep\nnarrow\ny\n", []string{"Save your answers about shop/api,", "only raise alerts for shop/db?"}},
 		"later":  {"\n", []string{"!Type narrow or keep", "!Done."}},
-		"a typo": {"y\nkeep\ny\n", []string{"Save your answers about shop/api, shop/db,"}},
+		"a typo": {"y\nkeep\ny\n", []string{"Save your answers about shop/api, shop/db?"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := newShop(t)

@@ -56,7 +56,7 @@ func (r *run) titleOf(step rollout.Step) string {
 		return "add the allowed calls to the policies of " + names
 	case rollout.Revise:
 		if len(step.Effect.Changes)+len(step.Rules) == 0 {
-			return "save your answers about " + names + ", without changing a rule"
+			return "save your answers about " + names
 		}
 		return "revise the policies of " + names + " for your answers"
 	case rollout.Try:

@@ -30,3 +30,8 @@ func TestLaterAnswerRemovesOnlyUnidentifiedClient(t *testing.T) {
 	s.expect(true, apiCall, nextVisitor)
 	s.expect(false, endedJob)
 }
+
+func TestPostponedAnswerAdmitsNobody(t *testing.T) {
+	s := newShop(t, endedJob)
+	s.protect("\ny\n", "", "Write 1 policy", "shop/db: it needs an answer", "!10.88.0.77  shop/db")
+}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/permit"
@@ -52,16 +53,17 @@ func (r *Run) NextBatch(ctx context.Context, steps []*Step) (b Batch, rest []*St
 	return b, rest, nil
 }
 
-// Postpone returns the steps to take after a batch. A user who has begun to try narrower policies for some services
-// confirms their enforcement in the next run, together with the narrowing. Scripts keep their sequence of steps.
-func (r *Run) Postpone(taken Batch, rest []*Step) []*Step {
-	i := slices.IndexFunc(taken.Steps, func(s *Step) bool { return s.Action == TryNarrow && s.Taken() })
-	if i < 0 || !r.Opts.Attended {
+// ShortTrial is the time below which a policy has not been tried long enough to see a nightly job.
+const ShortTrial = 24 * time.Hour
+
+// Postpone returns the steps to take after a batch. A user who has just begun to try policies has to come back anyway, and
+// then confirms at once what has been tried only briefly too. Scripts keep their sequence of steps.
+func (r *Run) Postpone(b Batch, rest []*Step) []*Step {
+	began := slices.ContainsFunc(b.Steps, func(s *Step) bool { return s.Tries() && s.Taken() })
+	if !r.Opts.Attended || !began || time.Since(r.Facts.TriedSince(rest)) >= ShortTrial {
 		return rest
 	}
-	isPostponed := func(s *Step) bool {
-		return s.Action == Enforce && !slices.ContainsFunc(s.Services, func(name string) bool { return !slices.Contains(taken.Steps[i].Services, name) })
-	}
+	isPostponed := func(s *Step) bool { return s.State == Planned && (s.Action.completes() || s.Action == Narrow) }
 	r.Report.Steps = slices.DeleteFunc(slices.Clone(r.Report.Steps), isPostponed)
 	return slices.DeleteFunc(rest, isPostponed)
 }

@@ -117,9 +117,15 @@ func (r *Run) raiseAll(ctx context.Context, plan *Plan, service string) ([]api.Q
 
 		answers := len(r.Opts.Answers)
 		if questions = r.raise(plan, questions...); len(r.Opts.Answers) == answers {
-			return slices.DeleteFunc(questions, func(q api.Question) bool { return !q.Open() || !q.Required }), err
+			return slices.DeleteFunc(questions, func(q api.Question) bool { return !q.Open() || !r.waitsFor(q) }), err
 		}
 	}
+}
+
+// waitsFor reports whether a service waits for the answer to a question. A user who postpones the one about unidentified
+// clients has not agreed to its default, which admits them.
+func (r *Run) waitsFor(q api.Question) bool {
+	return q.Required || (r.Opts.Attended && proposal.ParseID(q.ID).Kind == proposal.Unidentified)
 }
 
 // raise adds questions to a plan, and asks the new and open ones if the user can be asked. It returns all with their answers.

@@ -95,6 +95,35 @@ func (r *Run) Plan(ctx context.Context) error {
 	return nil
 }
 
+// PlanUpdates adds only the step that gives services their accepted calls, and only if a question about narrowing waits
+// for it. If it reports true, the services need a new assessment before [Run.Plan].
+func (r *Run) PlanUpdates(ctx context.Context) (bool, error) {
+	var updated []string
+	for _, s := range r.Report.Services {
+		if s.Next == Update {
+			updated = append(updated, s.Name)
+		}
+	}
+	if len(updated) == 0 {
+		return false, nil
+	}
+	if err := r.Measure(ctx); err != nil {
+		return false, err
+	}
+	if !slices.ContainsFunc(r.findWide(&Plan{}), func(w *wideness) bool { return intersect(w.services, updated) }) {
+		return false, nil
+	}
+
+	for _, s := range r.Report.Services {
+		if s.Next != Update {
+			s.Next = ""
+		}
+	}
+	plan, err := r.planSteps(ctx)
+	r.Report.Steps = plan.Steps
+	return true, err
+}
+
 // Advance records in the report that a step was applied.
 func (r *Run) Advance(step *Step) {
 	isAnswer := step.Action == Narrow || (step.Action == Revise && len(step.settles) == 0)

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/exposure"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/terminal"
@@ -20,6 +21,18 @@ func (r *Run) NoteOpen() (open []string) {
 		open = append(open, part)
 		if !r.Facts.Team { // both steps need the daemons
 			r.Report.Detailf(format+"; to restrict that: %s", r.Facts.list(services), r.Opts.Scope.Flag("--"+string(flag)).Out(r.Opts.Out))
+		}
+	}
+
+	for _, d := range directions {
+		var names []string
+		for _, s := range r.Report.Services {
+			if x := r.exposures[s.Name]; s.Stage == Enforced && x != nil && !exposure.Side(x, d).Isolated {
+				names = append(names, s.Name)
+			}
+		}
+		if len(names) > 0 {
+			open = append(open, "all calls "+toOrFrom(d.String())+" "+r.Facts.list(names))
 		}
 	}
 
