@@ -3,6 +3,7 @@ package protect
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
@@ -32,6 +33,9 @@ func (r *run) askReviews(ctx context.Context) (decided bool, err error) {
 			return false, err
 		}
 		decided = true
+		if decision == "accept" {
+			r.allowed = append(r.allowed, api.Connection{Client: e.Client, Server: e.Server, Protocol: e.Protocol, Port: e.Port})
+		}
 		r.out().Item(indent, "to reverse it: %s", opposite(r.Facts.Call(e.Edge)))
 		r.paragraph()
 	}
@@ -54,6 +58,22 @@ func (r *run) ask(question string) string {
 	fmt.Fprint(r.env.Err, quote.Text(question)+" ")
 	line, _ := r.terminal.ReadString('\n') // the end of the input is no answer, which changes nothing
 	return strings.ToLower(strings.TrimSpace(line))
+}
+
+// isAgreed reports whether a batch only writes calls that the user has allowed at the prompts of this run. Like
+// "bulkhead allow", it then needs no confirmation.
+func (r *run) isAgreed(b rollout.Batch) bool {
+	isAllowed := func(rule api.ProposedRule) bool {
+		isOther := func(c api.Connection) bool {
+			return !slices.Contains(r.allowed, c) || (rule.Peer != c.Client && rule.Peer != c.Server)
+		}
+		return rule.Basis == api.BasisAccepted && len(rule.Evidence) > 0 && !slices.ContainsFunc(rule.Evidence, isOther)
+	}
+	step := b.Steps[0]
+	if len(b.Steps) > 1 || step.Action != rollout.Update || len(step.Rules) == 0 || len(step.Consequences) > 0 || r.Opts.Out != "" {
+		return false
+	}
+	return !slices.ContainsFunc(step.Rules, func(rule api.ProposedRule) bool { return !isAllowed(rule) })
 }
 
 // confirm asks the user whether to take a batch. Without a terminal, --yes decides.

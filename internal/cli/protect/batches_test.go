@@ -115,9 +115,21 @@ func TestAllowedCallCostsNoRunOfNarrowing(t *testing.T) {
 	s.dial(strangerCall)
 	s.Observer.ReviewNow()
 
-	s.protect("a\ny\nnarrow\ny\n", "", "Add the allowed calls to the policies of shop/db? [", "try narrower policies")
+	s.protect("a\nnarrow\ny\n", "", "Now allowed: calls to shop/db from staging/api", "!Add the allowed calls", "try narrower")
 	s.protect("y\n", "", "narrow those of shop/db? [", finished)
 	s.start("shop/new")
 	s.expect(true, apiCall, strangerCall)
 	s.expect(false, call{"shop/new", "shop/db", 5432})
+}
+
+func TestCallAllowedElsewhereIsConfirmed(t *testing.T) {
+	s := newShop(t)
+	s.apply("alert", networkPolicy("db", "podSelector: {matchLabels: {app: db}}, ingress: [{from: [{podSelector: {}}]}]"))
+	other := call{strangerCall.client, "shop/db", 22}
+	s.work([]call{strangerCall, other})
+	s.Observer.ReviewNow()
+	s.decideEdge("accept", other)
+
+	s.protect("a\nn\n", "", "Add the allowed calls to the policies of shop/db? [", "!Done.")
+	s.expect(false, strangerCall, other)
 }

@@ -90,7 +90,7 @@ func (r *run) printTotals() {
 	}
 	totals := fmt.Sprintf("%d of %s enforced", enforced, cli.Plural(len(all), "service is", "services are"))
 	switch {
-	case waiting > 0 && waiting == len(all) && r.terminal != nil:
+	case waiting > 0 && enforced == 0 && len(r.Report.Steps) == 0 && r.terminal != nil:
 		r.out().Prose("No service is ready.")
 	case waiting > 0 && (enforced > 0 || r.terminal == nil): // otherwise the list of those that wait says it all
 		r.out().Prose("%s, and %s waiting.", totals, cli.Plural(waiting, "is", "are"))

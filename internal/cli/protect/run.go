@@ -28,6 +28,8 @@ type run struct {
 	changed  bool            // a step was applied after the last measurement
 	taken    []*rollout.Step // in the order in which they were applied
 
+	allowed []api.Connection // at the prompts of this run
+
 	staleFolder bool // applying the output directory would revert changes of the active policies
 
 	followUps   []api.Question // printed with the open questions

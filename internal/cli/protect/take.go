@@ -30,8 +30,9 @@ func (r *run) take(ctx context.Context, steps []*rollout.Step) error {
 }
 
 func (r *run) takeBatch(ctx context.Context, b rollout.Batch) (err error) {
-	r.printPlan(b)
-	if !r.confirm(b) {
+	if r.isAgreed(b) {
+		r.printEffect(b)
+	} else if r.printPlan(b); !r.confirm(b) {
 		return nil
 	}
 	if r.Opts.Out != "" {

@@ -122,3 +122,15 @@ func TestWidePoliciesAreAskedTogether(t *testing.T) {
 		})
 	}
 }
+
+func TestJobsWaitForTheFirstRestart(t *testing.T) {
+	s := newScene(t, "shop/report")
+	s.start("shop/api", func(w *identity.Workload) { w.Adopted = true })
+	s.work([]call{{"shop/report", "shop/api", 8080}, {"shop/api", "198.51.100.7", 443}})
+	s.Index.Withdraw("shop/report", identity.SourceCNI)
+
+	s.accept = ""
+	s.protect("y\n", "", "No service is ready.", "shop/api: the start was not seen", "!Write ")
+	s.accept = "start"
+	s.protect("y\n", "", "Write 2 policies")
+}

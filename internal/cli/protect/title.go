@@ -39,6 +39,8 @@ func (r *run) title(steps []*rollout.Step) string {
 func (r *run) titleWithNarrowing(first, second rollout.Step) string {
 	common := slices.DeleteFunc(slices.Clone(second.Services), func(s string) bool { return !slices.Contains(first.Services, s) })
 	switch {
+	case first.Action == rollout.Try && second.Action == rollout.TryNarrow: // the first part says that nothing is blocked
+		return r.titleOf(first) + ", and try narrower policies for " + services(second.Services)
 	case second.Action != rollout.Narrow || first.Action != rollout.Enforce || len(common) < len(second.Services):
 		return ""
 	case len(common) == len(first.Services):

@@ -54,6 +54,9 @@ func Assess(f *Facts, o *Options) *Report {
 		}
 		r.Services = append(r.Services, s)
 	}
+	if o.Attended {
+		f.holdEarlyJobs(r.Services)
+	}
 	r.Remark(r.Names(), f.clientNotes()...)
 	denials, futile := f.denials(o)
 	r.Denials = denials
@@ -61,6 +64,23 @@ func Assess(f *Facts, o *Options) *Report {
 		r.Remark(nil, futileNote(futile, f.Words))
 	}
 	return r
+}
+
+// holdEarlyJobs gives jobs with little traffic no first policy while every running service waits for its start, as after an
+// installation. The user confirms them with the others, when they have run more often.
+func (f *Facts) holdEarlyJobs(services []*Service) {
+	has := func(list []Blocker, risk string) bool {
+		return slices.ContainsFunc(list, func(b Blocker) bool { return b.Risk == risk })
+	}
+	running := slices.DeleteFunc(slices.Clone(services), func(s *Service) bool { return f.ModeOf(s.Name).Workloads == 0 })
+	if len(running) == 0 || slices.ContainsFunc(running, func(s *Service) bool { return !has(s.Blockers, RiskStart) }) {
+		return
+	}
+	for _, s := range services {
+		if s.Next == Try && has(s.Accepted, RiskTraffic) {
+			s.Next = ""
+		}
+	}
 }
 
 // selected returns the selected services that run, have run, or are CronJobs.
