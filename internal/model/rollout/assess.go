@@ -66,13 +66,16 @@ func Assess(f *Facts, o *Options) *Report {
 	return r
 }
 
-// holdEarlyJobs gives jobs with little traffic no first policy while every running service waits for its start, as after an
+// holdEarlyJobs gives jobs with little traffic no first policy while every other service waits for its start, as after an
 // installation. The user confirms them with the others, when they have run more often.
 func (f *Facts) holdEarlyJobs(services []*Service) {
 	has := func(list []Blocker, risk string) bool {
 		return slices.ContainsFunc(list, func(b Blocker) bool { return b.Risk == risk })
 	}
-	running := slices.DeleteFunc(slices.Clone(services), func(s *Service) bool { return f.ModeOf(s.Name).Workloads == 0 })
+	isJob := func(s *Service) bool { // or stopped
+		return !slices.ContainsFunc(f.Workloads, func(w api.Workload) bool { return w.Service == s.Name && w.Labels["job-name"] == "" })
+	}
+	running := slices.DeleteFunc(slices.Clone(services), isJob)
 	if len(running) == 0 || slices.ContainsFunc(running, func(s *Service) bool { return !has(s.Blockers, RiskStart) }) {
 		return
 	}
