@@ -247,7 +247,7 @@ func (r *Run) endangersOtherEngine(plan *Plan, step *Step) bool {
 		}
 	}
 	if r.Opts.Kubernetes {
-		step.Risks = append(step.Risks, "if your network plugin also enforces NetworkPolicies, it may block the calls that the removed rules allowed")
+		step.Risks = append(step.Risks, "if your network plugin also enforces NetworkPolicies, it may block needed calls, because it ignores Bulkhead's policies")
 	}
 	return false
 }
