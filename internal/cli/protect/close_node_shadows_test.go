@@ -4,6 +4,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/bulkhead-firewall/bulkhead/identity"
 )
 
 // shadowNames returns the sorted names of all shadows.
@@ -56,4 +58,16 @@ func TestLaterRunDeletesRemainingNodeShadows(t *testing.T) {
 	}
 	s.expect(true, scrape)
 	s.expect(false, nodeQuery)
+}
+
+func TestServicesWithSameLabelsShareNodeShadow(t *testing.T) {
+	s, dir := appliedFolder(t)
+	s.inFolder(dir, "protect -n shop --accept traffic,start --yes")
+	s.command("mode -n shop enforce --yes")
+	s.sync(dir)
+	s.inFolder(dir, "protect -n shop --close-node --yes", "raise alerts for unknown calls")
+	s.sync(dir)
+
+	s.start("shop/db-renamed", func(w *identity.Workload) { w.Labels = identity.Labels{"app": "db"} })
+	s.inFolder(dir, "protect -n shop --close-node --yes", "block unknown calls", "!nothing was written")
 }

@@ -159,17 +159,21 @@ func (r *Run) closingNodes(ctx context.Context, now *Facts, list []api.NodeClosi
 	}}
 	var c Change
 	for _, x := range list {
+		// Services with the same labels, such as one and its former name, share their policies and their shadow.
 		for _, e := range edits {
-			if slices.Contains(x.Policies, e.PolicyName) {
-				c.Docs = append(c.Docs, Edited(e))
+			if d := Edited(e); slices.Contains(x.Policies, e.PolicyName) && !c.edits(d) {
+				c.Docs = append(c.Docs, d)
 			}
 		}
+		r.describeClosing(step, x)
 		shadow := now.nodeShadow(x.Service)
+		if slices.Contains(step.Shadows, shadow.storedName()) {
+			continue
+		}
 		step.Shadows = append(step.Shadows, shadow.storedName())
 		if r.Opts.Out != "" && r.Owners.Editable(ctx, shadow.Key()) {
 			c.Docs = append(c.Docs, Edited(api.PolicyText{PolicyName: api.PolicyName(shadow.Key()), Before: shadow.YAML}))
 		}
-		r.describeClosing(step, x)
 	}
 	step.SetChange(c)
 	return step
