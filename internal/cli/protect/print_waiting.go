@@ -44,7 +44,7 @@ func (r *run) printBlockers() {
 			r.printWaitGroup(g)
 			services = ordered.Union(services, g.services)
 		}
-		// The remedy for a start or a job that was not seen takes a moment, so a user needs no way around it.
+		// Where a printed command removes the risk, a terminal shows the way around it only with --details.
 		if risk := groups[0].risk; risk != "" && (r.terminal == nil || r.Opts.Details || !groups[0].hasRemedy) {
 			r.out().Item(indent, "to accept the risk: %s", r.Command().Option("--accept", r.acceptValue(risk, services)))
 		}
