@@ -87,7 +87,7 @@ func TestSimulateAgreesWithDaemon(t *testing.T) {
 		risks      []string // a part of each
 	}{
 		{"allow all", "{podSelector: {}, ingress: [{}]}", 0, []string{"CronJob"}},
-		{"deny ingress", "{podSelector: {}}", 2, []string{"CronJob", "name the Service shop/db", "no client was seen on shop/"}},
+		{"deny ingress", "{podSelector: {}}", 2, []string{"CronJob", "name the Service shop/db", "no client was seen on shop/api TCP/80, so calls to it would be blocked"}},
 		{"ephemeral port", "{podSelector: {matchLabels: {app: web}}, ingress: [{ports: [{port: 40123}]}]}", 0, []string{"CronJob", "the kernel may have chosen"}},
 		{"outside address", "{podSelector: {matchLabels: {app: api}}, policyTypes: [Egress], egress: [{to: [{ipBlock: {cidr: 198.51.100.7/32}}]}]}", 2, []string{"CronJob", "no DNS lookup"}},
 	} {
