@@ -117,7 +117,7 @@ func (r *run) waitGroups() (groups []*waitGroup) {
 				groups = append(groups, &waitGroup{reason: b.Reason, risk: b.Risk, text: b.Text(), ifGone: b.IfGone, undecided: undecided})
 			}
 			g := groups[i]
-			g.hasRemedy = len(b.Commands) > 0 && (b.Risk == rollout.RiskStart || b.Risk == rollout.RiskJob)
+			g.hasRemedy = len(b.Commands) > 0 && b.AwaitsRun()
 			g.services = slices.Compact(append(g.services, s.Name))
 			known := slices.ContainsFunc(g.remedies, func(c []string) bool { return slices.Equal(c, b.Commands) })
 			if !known && !rollout.IsRestart(b) && b.Question == "" { // see printRestarts and printOpenQuestions

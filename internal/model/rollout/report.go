@@ -81,6 +81,9 @@ type Blocker struct {
 	confirmed bool // its step states the risk, and the user's confirmation accepts it
 }
 
+// AwaitsRun reports whether the blocker is a start or a job that was not seen.
+func (b Blocker) AwaitsRun() bool { return b.Risk == RiskStart || b.Risk == RiskJob }
+
 // The risks that a user can accept.
 const (
 	RiskTraffic    = "traffic"

@@ -68,11 +68,10 @@ func partsText(x api.PolicyExcess) string {
 }
 
 // isPremature reports whether a question waits for a later run. A denied call is more urgent than any question. A user
-// also cannot judge the calls that were seen before a service has started and run its jobs; a script can answer in advance.
+// also cannot assess the calls that were seen before a service has started and run its jobs; a script can answer in advance.
 func (r *Run) isPremature(w *wideness) bool {
-	isUnready := func(b Blocker) bool { return b.Risk == RiskStart || b.Risk == RiskJob }
 	return slices.ContainsFunc(r.Report.Services, func(s *Service) bool {
-		return slices.Contains(w.services, s.Name) && (s.Next == Update || (r.Opts.Attended && slices.ContainsFunc(s.Blockers, isUnready)))
+		return slices.Contains(w.services, s.Name) && (s.Next == Update || (r.Opts.Attended && slices.ContainsFunc(s.Blockers, Blocker.AwaitsRun)))
 	})
 }
 
