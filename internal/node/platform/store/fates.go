@@ -39,7 +39,7 @@ var Fates = map[string]struct {
 	"bucket edges":         {HandedOver, "gossip, then the archive; counts may drop, so the ledger has the readiness that they gave"},
 	"bucket archive":       {HandedOver, "new nodes copy it"},
 	"bucket baseline":      {HandedOver, "with the edges and their review decisions"},
-	"bucket services":      {HandedOver, "the archive has the labels of both ends of an edge"},
+	"bucket services":      {HandedOver, "new nodes copy those without a workload"},
 	"bucket ledger":        {HandedOver, "new nodes copy it"},
 	"bucket evidence":      {HandedOver, "the ledger"},
 	"bucket hits":          {HandedOver, "the ledger"},

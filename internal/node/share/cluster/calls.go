@@ -16,6 +16,7 @@ type calls struct {
 	peerSync *fanout.Call[syncRequest, rpc.Raw]
 	edges    *fanout.Call[edgesRequest, edgesResponse]
 	archive  *fanout.Call[rpc.Raw, rpc.Raw]
+	services *fanout.Call[rpc.Raw, pastServices]
 	offer    *fanout.Call[rpc.Raw, rpc.Raw]
 	history  *fanout.Call[desired.HistoryRequest, store.History]
 }
@@ -30,6 +31,7 @@ func (c *Member) registerCalls() {
 		peerSync: fanout.RegisterPlain(c.hub, "greet", compact, c.onPeerSync),
 		edges:    fanout.RegisterPlain(c.hub, "edges", rpc.JSON, c.onEdges),
 		archive:  fanout.RegisterPlain(c.hub, "archive", rpc.JSON, c.onArchive),
+		services: fanout.RegisterPlain(c.hub, "past-services", rpc.JSON, c.onServices),
 		offer:    fanout.RegisterPlain(c.hub, "offer", rpc.JSON, c.onOffer),
 		history:  fanout.RegisterPlain(c.hub, "history", rpc.JSON, c.onHistory),
 	}

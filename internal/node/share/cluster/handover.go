@@ -17,7 +17,7 @@ import (
 )
 
 // Edges and policy history outlive the node that recorded them. Every node archives the edges of a node that
-// leaves, and a node that joins copies the archive, the ledger and the history from the others.
+// leaves, and a node that joins copies the archive, the ledger, the stopped services and the history from the others.
 
 const (
 	// archiveSyncEvery is the interval at which the archive is compared with a random node's. After a change of
@@ -132,6 +132,9 @@ func (c *Member) syncWith(ctx context.Context, node string) error {
 			return err // the node may not have admitted this one yet, and the next request would wait as well
 		}
 		c.log.Debug("ledger not synchronized", "node", node, "err", err) // as with an earlier release, which has the rest
+	}
+	if err := c.pullPastServices(ctx, node); err != nil { // before the edges, which carry only the labels of a service
+		c.log.Debug("stopped services not copied", "node", node, "err", err)
 	}
 	if _, err := c.pullEdges(ctx, node, false); err != nil {
 		return err

@@ -61,6 +61,7 @@ type Member struct {
 	hosts      hosts
 	routers    routers
 	starts     starts
+	hasPast    atomic.Bool              // see pullPastServices
 	excluded   atomic.Pointer[[]string] // see noteExcluded
 	doubts     doubts
 	advertised netip.AddrPort // see followAddress; used only by routineCluster
