@@ -184,13 +184,21 @@ func (r *Run) AnswerAll(questions []api.Question) command.Command {
 
 // decidedAgainst reports whether the user has answered that an edge should be denied, so that no step needs to keep it.
 func (r *Run) decidedAgainst(ctx context.Context, e api.Edge) bool {
-	// An answer can deny only outside clients. Previews and proposals name those differently, so only the port is compared.
+	// An answer can deny only outside clients.
 	if isService := strings.Contains(e.Client, "/"); isService || !r.Opts.Selects(e.Server) {
 		return false
 	}
 	questions, _ := r.questionsOf(ctx, e.Server) // on an error there are no questions, so the edge counts as broken
-	samePort := func(c api.Connection) bool { return c.Protocol == e.Protocol && c.Port == e.Port }
-	return slices.ContainsFunc(questions, func(q api.Question) bool { return denies(q) && slices.ContainsFunc(q.Evidence, samePort) })
+	return slices.ContainsFunc(questions, func(q api.Question) bool { return denies(q) && decidesClient(q, e) })
+}
+
+// decidesClient reports whether a question decides about the outside client of an edge. One about unidentified clients decides
+// about their addresses, and any other about all clients of its ports.
+func decidesClient(q api.Question, e api.Edge) bool {
+	byAddress := proposal.ParseID(q.ID).Kind == proposal.Unidentified
+	return slices.ContainsFunc(q.Evidence, func(c api.Connection) bool {
+		return c.Protocol == e.Protocol && c.Port == e.Port && (!byAddress || c.Client == e.Client)
+	})
 }
 
 // denies reports whether the answer to a question denies the connections that led to it, or those outside
