@@ -3,6 +3,7 @@ package observe
 import (
 	"cmp"
 	"slices"
+	"strings"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/flow"
@@ -58,6 +59,10 @@ func (ob *Observer) reviewRow(ev *Evidence, e *flow.Edge) api.HeldEdge {
 		row.Reason = cmp.Or(e.Held, requestReason(e, decision))
 		row.Futile = ob.isFutile(ev, e)
 	}
+	if isPending := row.State == stateHeld || row.State == stateAlerted; isPending && lacksOnlyRule(e, &row) {
+		services := strings.Join(directory.WordsOf(ev.View).Names(row.DeniedBy), " or ")
+		row.Reason = "no policy of " + services + " allows this call; it passed only because of mode " + string(e.Waiver)
+	}
 	if known && outlivedPolicy(e, decision) {
 		row.Reason = "a policy denied it when it was seen; no policy applies to it now"
 	}
@@ -83,6 +88,12 @@ func decidedState(d flow.Decision) string {
 		return stateRefused
 	}
 	return ""
+}
+
+// lacksOnlyRule reports whether a mode has let an edge pass, and a missing rule is all that speaks against it.
+func lacksOnlyRule(e *flow.Edge, row *api.HeldEdge) bool {
+	byMode := e.Waiver == flow.ByAlertMode || e.Waiver == flow.ByLearnMode
+	return byMode && !e.Suspicious() && row.Rule == "" && len(row.DeniedBy) > 0
 }
 
 // outlivedPolicy reports whether an edge is in review only because of a policy that no longer isolates its ends.

@@ -122,7 +122,7 @@ func TestReasonAfterPolicyIsDeleted(t *testing.T) {
 				t.Errorf("mode %s: review lists %+v, %v; want the reason %q", mode, rows, err, want)
 			}
 		}
-		wantReason("policy denies it, and mode " + mode + " let it pass")
+		wantReason("no policy of shop/web allows this call; it passed only because of mode " + mode)
 		remove := api.ApplyRequest{Do: api.DoDelete, Files: []api.File{{Name: "policy.yaml", Data: webToCart}}}
 		if _, err := s.Query.Apply(t.Context(), remove); err != nil {
 			t.Fatal(err)
