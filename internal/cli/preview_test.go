@@ -34,3 +34,22 @@ func TestLongPreview(t *testing.T) {
 		t.Errorf("got\n%s\nwant the totals first, and the edges of each server together", got)
 	}
 }
+
+func TestBriefPreviewLimitsOnlyOpenedCalls(t *testing.T) {
+	var p api.Preview
+	for i := range LongReport + 2 {
+		row := api.PreviewRow{Edge: api.Edge{Client: fmt.Sprint("shop/app-", i), Server: "shop/db", Protocol: "TCP", Port: 80}}
+		p.Breaks, p.Opens = append(p.Breaks, row), append(p.Opens, row)
+	}
+	for brief, opens := range map[bool]int{true: LongReport, false: len(p.Opens)} {
+		var out strings.Builder
+		env := NewEnv(nil, &out, &out)
+		env.everyday = &everyday{brief: brief, onContainers: func() bool { return false }}
+		env.PrintPreview(p)
+
+		got := out.String()
+		if strings.Count(got, "\nbreaks ") != len(p.Breaks) || strings.Count(got, "\nopens ") != opens || strings.Contains(got, "--details") != brief {
+			t.Errorf("brief is %t: want all breaks, %d opened calls, and a hint only if some are omitted:\n%s", brief, opens, got)
+		}
+	}
+}

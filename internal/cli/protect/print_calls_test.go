@@ -1,0 +1,25 @@
+package protect
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/cli"
+)
+
+func TestNodesShareRowOfOutside(t *testing.T) {
+	for nodePort, want := range map[string]string{
+		"TCP/80":   "CLIENT          MAY CALL\noutside, nodes  shop/web TCP/80\n",
+		"TCP/9100": "CLIENT      MAY CALL\noutside     shop/web TCP/80\nevery node  shop/web TCP/9100\n",
+	} {
+		var out strings.Builder
+		r := &run{env: cli.NewEnv(nil, &out, &out)}
+		r.printCallTable(map[string]map[string][]allowedPort{
+			outside:   {"shop/web": {{name: "TCP/80"}}},
+			everyNode: {"shop/web": {{name: nodePort}}},
+		})
+		if got := out.String(); got != want {
+			t.Errorf("got:\n%swant:\n%s", got, want)
+		}
+	}
+}
