@@ -195,5 +195,6 @@ func (a *app) printApplied(r api.ApplyResult) {
 		}
 		return
 	}
-	fmt.Fprintf(a.Out, "generation %d is active in %s\n", r.Generation, cli.Plural(r.Workloads, "workload", "workloads"))
+	pod := a.Words().Pod()
+	fmt.Fprintf(a.Out, "change %d has reached %s\n", r.Generation, cli.Plural(r.Workloads, pod, pod+"s"))
 }
