@@ -23,6 +23,7 @@ func (c *cluster) register(h *host) {
 
 	h.config["cluster"] = object{"name": "story", "bind": net.JoinHostPort(address, gossipPort)}
 	h.config["kubernetes"] = object{"kubeconfig": c.front(h.space, daemonUser, h.dir+"/kubeconfig"), "daemonSet": daemonNamespace + "/bulkhead"}
+	writeFile(h.dir+"/cleanup", nil) // no story runs the cleanup process, for whose mark a new daemon would wait
 }
 
 func nodeObject(h *host) object {
