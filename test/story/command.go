@@ -230,13 +230,19 @@ func (c *command) outcome() string {
 
 // execute runs bulkhead without checking a law.
 func (p *player) execute(words ...string) *command {
+	return p.executeWith(words, func(cmd *exec.Cmd) { cmd.Args = append(cmd.Args, "-o", "json") })
+}
+
+// executeWith is like execute, but adjust chooses the format, and may replace the input and the output.
+func (p *player) executeWith(words []string, adjust func(*exec.Cmd)) *command {
 	c := parseCommand(words)
 	ctx, cancel := context.WithTimeout(context.Background(), 2*patience)
 	defer cancel()
 
 	var stdout, stderr bytes.Buffer
-	cmd := exec.CommandContext(ctx, program("bulkhead"), slices.Concat(words, []string{"-o", "json"})...)
+	cmd := exec.CommandContext(ctx, program("bulkhead"), words...)
 	cmd.Dir, cmd.Stdout, cmd.Stderr = p.dir, &stdout, &stderr
+	adjust(cmd)
 	machine, target := p.terminal.space, "BULKHEAD_SOCKET="+p.terminal.socket()
 	if p.kubernetes {
 		cmd.Args[0], machine, target = "kubectl-bulkhead", p.outside, "KUBECONFIG="+p.dir+"/kubeconfig"

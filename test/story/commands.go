@@ -93,6 +93,10 @@ var commands = []*action{
 	{name: "finish", args: "PROJECT narrow|remove|keep|mixed", weight: 3, take: (*player).finish, draw: func(g *generator) []string {
 		return []string{g.finish(g.project())}
 	}},
+	// Like finish, on a terminal. It does nothing for a team or with a folder.
+	{name: "attend", args: "PROJECT narrow|keep", take: (*player).attend},
+	// Like finish, after a call from an address that may have been a job's.
+	{name: "unidentified", args: "SERVICE addresses|nobody", take: (*player).meetUnidentified},
 
 	// Apply one of policyKinds. The number seeds its details.
 	{name: "policy", args: "KIND PROJECT N", weight: 3, take: (*player).applyPolicy, draw: func(g *generator) []string {

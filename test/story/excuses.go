@@ -168,6 +168,9 @@ func (p *player) excuseProtect(c *command, mayHaveChanged func(call) bool) {
 
 	// An answer may refuse the calls of its service, or open it.
 	for _, q := range p.asked {
+		if strings.HasPrefix(q.ID, "unidentified:") { // its client is not in the matrix
+			continue
+		}
 		s := p.named(q.Service, "")
 		for _, choice := range q.Choices {
 			if !slices.ContainsFunc(p.spellingsOf(q, c.project()), func(id string) bool { return slices.Contains(c.flags["--answer"], id+"="+choice.Name) }) {

@@ -72,7 +72,7 @@ func generate(seed uint64, platform string) result {
 		for _, name := range s.network {
 			g.met("network " + name)
 		}
-		g.setUp(take)
+		g.setUp(take, dice{rand.New(rand.NewPCG(seed, 4))})
 
 		// Each story favours some actions and lacks others, which finds more than an even mix.
 		all := drawnIn(g.platform)
@@ -119,7 +119,8 @@ func drawnIn(p platform) []*action {
 }
 
 // setUp deploys an application and existing policies. Most stories then protect it, because that is where they get interesting.
-func (g *generator) setUp(take func(steps ...string)) {
+// other draws how the user begins.
+func (g *generator) setUp(take func(steps ...string), other dice) {
 	if g.kubernetes {
 		take(slices.Repeat([]string{"add-node"}, []int{0, 1, 1, 1, 1, 2}[g.IntN(6)])...)
 	}
@@ -143,6 +144,13 @@ func (g *generator) setUp(take func(steps ...string)) {
 	}
 
 	if g.chance(0.75) {
+		if !g.team && !g.folder && other.chance(0.4) {
+			g.met("attend")
+			take("attend " + projects[0] + " " + other.pick("narrow", "narrow", "keep"))
+		} else if !g.team && other.chance(0.3) {
+			g.met("unidentified")
+			take("unidentified shop/db " + other.pick("addresses", "nobody"))
+		}
 		take(g.finish(projects[0]))
 		take(g.only(g.world.service("ops/mon") != nil && !g.team && g.chance(0.5), g.finish("ops"))...)
 		if g.chance(0.5) {
