@@ -101,9 +101,9 @@ func (p *player) replaceNode(args []string) {
 
 	p.acrossReplacement("replace-node", old.name(), func(t *turn) {
 		t.stopped = old.name()
-		replicas := map[*service]int{}
+		former := map[*service][]*pod{}
 		for _, s := range filter(p.services, func(s *service) bool { return s.host == old }) {
-			replicas[s] = len(s.pods)
+			former[s] = s.pods
 		}
 		p.endMachine(old, how)
 
@@ -112,15 +112,18 @@ func (p *player) replaceNode(args []string) {
 		if number == 0 && how != "lingering" {
 			p.vacated = old
 		}
+		configured := p.resolver
 		isEarly := slices.Contains(args, "early") && next.nri != nil
 		if !isEarly {
 			p.boot(next)
 		}
 		for _, s := range filter(p.services, func(s *service) bool { return s.host == old }) {
-			for s.host = next; len(s.pods) < replicas[s] && t.refused == nil; {
+			for s.host = next; len(s.pods) < len(former[s]) && t.refused == nil; {
+				p.resolver = former[s][len(s.pods)].resolver // a pod that moves keeps its configuration
 				t.refused = p.startPod(s)
 			}
 		}
+		p.resolver = configured
 		if isEarly {
 			p.boot(next)
 		}
