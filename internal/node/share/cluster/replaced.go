@@ -2,12 +2,14 @@ package cluster
 
 import (
 	"context"
+	"fmt"
 	"maps"
 	"net/netip"
 	"slices"
 	"sync"
 	"time"
 
+	"github.com/bulkhead-firewall/bulkhead/alert"
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/gossip"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/routine"
@@ -132,10 +134,18 @@ func (c *Member) routineReplaced(ctx context.Context) error {
 		for _, node := range c.doubts.nodes() {
 			readmitted := c.isReplaced(node) && c.readmit(ctx, node)
 			for _, a := range c.doubts.settle(node, readmitted, c.now()) {
-				c.clusterAlarm(a)
+				c.alerts.Send(c.keyAlert(a))
 			}
 		}
 	})
+}
+
+// keyAlert returns the alert about a key that Kubernetes does not vouch for. A machine that has only lost its state has one.
+func (c *Member) keyAlert(alarm gossip.Alarm) alert.Alert {
+	a := c.alertOf(alarm)
+	a.Advice = fmt.Sprintf("if node %q has lost Bulkhead's state directory, reboot it so that it rejoins, and acknowledge this alert; "+
+		"otherwise %s", alarm.Owner, a.Advice)
+	return a
 }
 
 // publishMachine publishes the machine of this node if that has changed.

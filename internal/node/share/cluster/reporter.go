@@ -20,8 +20,10 @@ type reporter struct {
 }
 
 // clusterAlarm raises an alert for a misbehaving member.
-func (r reporter) clusterAlarm(a gossip.Alarm) {
+func (r reporter) clusterAlarm(a gossip.Alarm) { r.alerts.Send(r.alertOf(a)) }
+
+func (r reporter) alertOf(a gossip.Alarm) alert.Alert {
 	mistaken := a.Kind == gossip.AlarmNameClash || a.Kind == gossip.AlarmImpostor || a.Kind == gossip.AlarmFull
 	misconduct := alert.Misconduct{Time: r.now(), Other: a.Node, What: a.What, Count: uint64(a.More) + 1, Mistaken: mistaken}
-	r.alerts.Send(misconduct.Alert(r.node))
+	return misconduct.Alert(r.node)
 }

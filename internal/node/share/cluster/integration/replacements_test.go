@@ -234,3 +234,22 @@ func TestOtherKeyIsRefused(t *testing.T) {
 		})
 	}
 }
+
+// Kubernetes does not vouch for a new key on the same running machine, so the alert has to name a remedy that works.
+func TestNodeWithoutStateRejoinsAfterReboot(t *testing.T) {
+	simulate(t, func(p *pool) {
+		m := p.join(p.next())
+		p.powerOff(m)
+		m.dir = ""
+		p.start(m, m.addr)
+		p.await("an alert advises a reboot", 2*time.Minute, func(o *machine) bool {
+			return slices.ContainsFunc(o.Alerting.OfKind(alert.Cluster), func(a alert.Alert) bool { return strings.Contains(a.Advice, "reboot it") })
+		})
+
+		p.powerOff(m)
+		p.deletePod(m)
+		rebooted := p.reimage(m)
+		rebooted.dir = m.dir
+		p.join(rebooted) // it fails unless all members admit the node
+	})
+}
