@@ -10,6 +10,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/intstr"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/restart"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/rollout"
 )
 
@@ -29,8 +30,9 @@ func (r *run) planRestarts(ctx context.Context) {
 			continue
 		}
 		delete(needed, commands[0]) // list each command once
-		restart := rollout.Restart{Service: m.Service, Command: commands[0], Downtime: r.causesDowntime(ctx, m.Service)}
-		r.Report.Restarts = append(r.Report.Restarts, restart)
+		r.Report.Restarts = append(r.Report.Restarts, rollout.Restart{
+			Service: m.Service, Command: commands[0], Downtime: r.causesDowntime(ctx, m.Service), UnderWay: r.isRollingOut(ctx, m.Service),
+		})
 	}
 }
 
@@ -48,6 +50,43 @@ func (r *run) causesDowntime(ctx context.Context, service string) bool {
 	var d appsv1.Deployment
 	err := r.env.Kube.Get(ctx, "/apis/apps/v1/namespaces/"+namespace+"/deployments/"+url.PathEscape(name), &d)
 	return err != nil || stopsAllPods(&d)
+}
+
+// isRollingOut reports whether the controller of a service is replacing its pods, as it does right after a restart.
+func (r *run) isRollingOut(ctx context.Context, service string) bool {
+	i := slices.IndexFunc(r.Facts.Workloads, func(w api.Workload) bool { return w.Service == service })
+	if r.env.Kube == nil || i < 0 {
+		return false
+	}
+	kind := restart.ControllerKind(r.Facts.Workloads[i].Labels)
+	namespace, name := rollout.Split(service)
+	var c controller
+	return kind != "" && r.env.Kube.Get(ctx, "/apis/apps/v1/namespaces/"+namespace+"/"+kind+"s/"+url.PathEscape(name), &c) == nil && c.isRollingOut()
+}
+
+// controller has the fields of a Deployment, a StatefulSet or a DaemonSet that show the progress of a rollout.
+type controller struct {
+	Metadata struct{ Generation int64 }
+	Spec     struct {
+		Paused         bool
+		UpdateStrategy struct {
+			Type          string
+			RollingUpdate struct{ Partition int }
+		}
+	}
+	Status struct {
+		ObservedGeneration                             int64
+		Replicas, UpdatedReplicas                      int
+		CurrentNumberScheduled, UpdatedNumberScheduled int
+	}
+}
+
+func (c *controller) isRollingOut() bool {
+	if s := c.Spec.UpdateStrategy; c.Spec.Paused || s.Type == string(appsv1.OnDeleteStatefulSetStrategyType) || s.RollingUpdate.Partition > 0 {
+		return false // old pods stay until the user acts
+	}
+	s := c.Status
+	return s.ObservedGeneration < c.Metadata.Generation || s.UpdatedReplicas < s.Replicas || s.UpdatedNumberScheduled < s.CurrentNumberScheduled
 }
 
 // stopsAllPods reports whether a restart of a Deployment may leave none of its pods serving. The successor of a single
@@ -73,15 +112,25 @@ const manyRestarts, maxRestarts = 20, 5
 
 // printRestarts prints one command for the restarts without downtime, and one for the others.
 func (r *run) printRestarts() {
-	if len(r.Report.Restarts) > 0 {
+	var underWay []string
+	for _, x := range r.Report.Restarts {
+		if x.UnderWay {
+			underWay = append(underWay, r.env.Show(x.Service))
+		}
+	}
+	if len(underWay) > 0 {
+		r.paragraph()
+		r.out().Prose("Kubernetes is still replacing the pods of %s. Wait until it is done.", rollout.List(underWay))
+	}
+	if len(r.Report.Restarts) > len(underWay) {
 		r.paragraph()
 		r.out().Prose("Wait for the next deployment, or restart them, but %s.", rollout.RestartCost)
 	}
 	for _, downtime := range []bool{false, true} {
 		var services []string
-		for _, restart := range r.Report.Restarts {
-			if restart.Downtime == downtime {
-				services = append(services, restart.Service)
+		for _, x := range r.Report.Restarts {
+			if x.Downtime == downtime && !x.UnderWay {
+				services = append(services, x.Service)
 			}
 		}
 		if len(services) == 0 {

@@ -74,3 +74,36 @@ With downtime:
 		t.Errorf("got:%swant:%s", &out, want)
 	}
 }
+
+func TestIsRollingOut(t *testing.T) {
+	const midway = "status: {replicas: 2, updatedReplicas: 1}"
+	for object, want := range map[string]bool{
+		"{metadata: {generation: 2}, status: {observedGeneration: 2, replicas: 2, updatedReplicas: 2}}": false,
+		"{metadata: {generation: 3}, status: {observedGeneration: 2, replicas: 2, updatedReplicas: 2}}": true,
+		"{status: {currentNumberScheduled: 3, updatedNumberScheduled: 2}}":                              true,
+		"{" + midway + "}":                                                          true,
+		"{spec: {paused: true}, " + midway + "}":                                    false,
+		"{spec: {updateStrategy: {type: OnDelete}}, " + midway + "}":                false,
+		"{spec: {updateStrategy: {rollingUpdate: {partition: 1}}}, " + midway + "}": false,
+	} {
+		var c controller
+		if err := yaml.UnmarshalStrict([]byte(object), &c); err != nil {
+			t.Fatal(err)
+		}
+		if got := c.isRollingOut(); got != want {
+			t.Errorf("%s: got %v", object, got)
+		}
+	}
+}
+
+func TestRestartUnderWayIsNotAdvisedAgain(t *testing.T) {
+	var out strings.Builder
+	env := cli.NewEnv(nil, &out, &out)
+	env.Output = "table"
+	report := &rollout.Report{Restarts: []rollout.Restart{{Service: "shop/db", Downtime: true, UnderWay: true}}}
+	r := &run{env: env, Run: &rollout.Run{Opts: &rollout.Options{Kubernetes: true}, Facts: &rollout.Facts{}, Report: report}}
+	r.printRestarts()
+	if got, want := out.String(), "Kubernetes is still replacing the pods of shop/db. Wait until it is done.\n"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}

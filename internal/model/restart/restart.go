@@ -47,7 +47,7 @@ func Command(c Container) string {
 	hasUnit := unit != "" && !strings.HasPrefix(unit, "podman-compose@")
 
 	switch {
-	case c.Engine == Kubernetes || c.Controller != "" && controllerKind(c.Labels) != "" || c.Operated:
+	case c.Engine == Kubernetes || c.Controller != "" && ControllerKind(c.Labels) != "" || c.Operated:
 		return ofPod(c)
 	case c.Engine == Nomad:
 		return fmt.Sprintf("nomad alloc stop -namespace %s %s", quote.Shell(c.Namespace), quote.Shell(c.ID))
@@ -89,7 +89,7 @@ func Commands(list []Container) (commands []string) {
 
 // controllerOf returns the argument of "kubectl rollout restart" for a pod, or "".
 func controllerOf(c Container) string {
-	if kind := controllerKind(c.Labels); kind != "" && c.Controller != "" {
+	if kind := ControllerKind(c.Labels); kind != "" && c.Controller != "" {
 		return kind + "/" + quote.Shell(c.Controller)
 	}
 	return ""
@@ -111,15 +111,15 @@ func ofPod(c Container) string {
 	switch object := controllerOf(c); {
 	case object != "":
 		return kubectl + " rollout restart " + object
-	case controllerKind(c.Labels) != "" || c.Operated:
+	case ControllerKind(c.Labels) != "" || c.Operated:
 		return kubectl + " delete pod " + quote.Shell(c.Name)
 	}
 	// Unlike a deletion, this also brings back a pod that has no owner.
 	return fmt.Sprintf("%s get pod %s -o yaml | kubectl replace --force -f -", kubectl, quote.Shell(c.Name))
 }
 
-// controllerKind recognizes the controller of a pod by the label that it adds.
-func controllerKind(labels map[string]string) string {
+// ControllerKind recognizes the controller of a pod by the label that it adds. It returns "" for any other pod.
+func ControllerKind(labels map[string]string) string {
 	switch {
 	case labels["pod-template-hash"] != "":
 		return "deployment"

@@ -217,5 +217,6 @@ func (s *Service) Block(accept []string, b Blocker) {
 type Restart struct {
 	Service  string `json:"service"`
 	Command  string `json:"command"`
-	Downtime bool   `json:"downtime"` // the service may be unavailable meanwhile
+	Downtime bool   `json:"downtime"`           // the service may be unavailable meanwhile
+	UnderWay bool   `json:"underWay,omitempty"` // its pods are being replaced already, so the command is not needed
 }
