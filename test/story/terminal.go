@@ -76,36 +76,39 @@ func (p *player) attend(args []string) {
 	}
 	project := args[0]
 
-	t, _ := p.attendOnce(project, "")
+	t := p.attendOnce(project, "")
 	p.checkLaw(2, func(k *checker) {
 		k.require(t, "unconfirmed", t.before.same(t.after), "%v and the modes of %v changed without an answer",
 			t.before.changed(t.after), t.before.changedModes(t.after))
 	})
 
-	var asked bool
 	for round, former := 1, ""; former != p.terminal.intent(); round++ {
 		former = p.terminal.intent()
-		t, asked = p.attendOnce(project, args[1])
-		p.checkLaw(6, func(k *checker) { k.require(t, "ends", round < maxRounds, "protect still takes steps after %d runs", round) })
+		t = p.attendOnce(project, args[1])
+		p.checkLaw(6, func(k *checker) {
+			k.require(t, "ends", round < maxRounds, "protect still takes steps after %d runs", round)
+		})
 		p.checkLaw(2, func(k *checker) { k.openingsAreShown(t) })
 	}
 
 	script := p.execute("protect", "--dry-run", "--accept", "traffic", "-n", project)
 	p.checkLaw(6, func(k *checker) {
-		// A chart's policy only gets a patch, so every run offers to narrow it.
-		isLeft := func(s protectStep) bool { return !asked || s.Action != "narrow" }
+		isLeft := func(s protectStep) bool {
+			return s.Action != "narrow" || !strings.Contains(t.command.stdout, "prints patches")
+		}
+		k.require(t, "asks-in-vain", !strings.Contains(t.command.stdout, "[y/N"), "the user has confirmed a change, and nothing has changed")
 		k.require(t, "terminal-ends-early", !slices.ContainsFunc(script.Steps, isLeft), "the terminal is done, but a script would go on:\n%s", planOf(script))
 	})
 }
 
-// attendOnce runs protect as a turn, and reports whether it asked something.
-func (p *player) attendOnce(project, prefers string) (t *turn, asked bool) {
+// attendOnce runs protect as a turn.
+func (p *player) attendOnce(project, prefers string) *turn {
 	keyboard, tty := openTerminal()
 	defer keyboard.Close()
 	defer tty.Close()
 
 	u := &typist{keyboard: keyboard, prefers: prefers}
-	t = p.change("attend", func(t *turn) {
+	t := p.change("attend", func(t *turn) {
 		t.command = p.executeWith([]string{"protect", "-n", project}, func(cmd *exec.Cmd) { cmd.Stdin, cmd.Stdout, cmd.Stderr = tty, u, u })
 		t.command.verb, t.command.stdout = "attend", u.screen.String()
 		p.note("  # %s", strings.ReplaceAll(strings.TrimSpace(u.screen.String()), "\n", "\n  # "))
@@ -116,7 +119,7 @@ func (p *player) attendOnce(project, prefers string) (t *turn, asked bool) {
 		clear(p.blocked)
 		clear(p.stoppedIn)
 	}
-	return t, u.answers > 0
+	return t
 }
 
 // openingsAreShown requires that the screen names the services of each call that a run has opened.

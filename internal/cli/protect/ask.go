@@ -89,6 +89,9 @@ func (r *run) confirm(b rollout.Batch) bool {
 		}
 		for _, step := range b.Steps {
 			if answer == "d" {
+				if r.omitsRemoved(step) {
+					r.printRemoved(step)
+				}
 				r.printRules(step)
 				cli.PrintEffectLines(r.out(), "", cli.EffectLines(r.env.ShowEffect(&step.Effect)))
 			} else {

@@ -113,14 +113,12 @@ func (r *run) printTotals() {
 
 // printNotes prints the notes that the run calls for, and the reasons to wait.
 func (r *run) printNotes() {
-	shown, more := r.ShownNotes()
+	shown, more := r.newNotes()
 	if len(shown)+len(r.Report.Waits)+more == 0 {
 		return
 	}
 	r.paragraph()
-	for _, note := range shown {
-		r.out().Item("note: ", "%s", r.Report.Marked(note))
-	}
+	r.printNoteLines(shown)
 	for _, w := range r.Report.Waits {
 		r.out().Warning("waiting  ", "%s", r.Report.Marked(w.Reason))
 	}
@@ -128,6 +126,19 @@ func (r *run) printNotes() {
 		r.out().Prose("To see %s, add --details.", cli.Plural(more, "more note", "more notes"))
 	}
 	r.paragraph()
+}
+
+// newNotes returns the notes to show that were not printed yet, and the number of those that need --details.
+func (r *run) newNotes() (notes []string, more int) {
+	notes, more = r.ShownNotes()
+	return slices.DeleteFunc(slices.Clone(notes), func(note string) bool { return slices.Contains(r.noted, note) }), more
+}
+
+func (r *run) printNoteLines(notes []string) {
+	for _, note := range notes {
+		r.out().Item("note: ", "%s", r.Report.Marked(note))
+	}
+	r.noted = append(r.noted, notes...)
 }
 
 // printNext prints the command to run next. Once no step remains, that is not the one in the report, where scripts take

@@ -44,9 +44,14 @@ func (r *run) printPlan(b rollout.Batch) {
 	for _, step := range b.Steps {
 		r.printEdits(step)
 	}
+	r.printNarrowed(b.Steps)
 	r.printEffect(b)
 	for _, line := range distinct(scope) {
 		r.out().Item("note: ", "%s", line)
+	}
+	if r.terminal != nil { // a note may qualify the plan, so it precedes the confirmation
+		notes, _ := r.newNotes()
+		r.printNoteLines(notes)
 	}
 	for _, risk := range distinct(risks) {
 		r.out().Warning("risk: ", "%s", r.RiskText(risk))
@@ -58,11 +63,8 @@ func distinct(list []string) []string { return cli.Names(list, func(s string) st
 
 // printEdits prints what a step takes from the active policies, and the decisions and lookups that it overrides.
 func (r *run) printEdits(step *rollout.Step) {
-	// A user has just answered the question that names these rules, and sees them again before they are removed.
-	if step.Action != rollout.TryNarrow || r.terminal == nil || r.Opts.Details {
-		for _, text := range step.Removes {
-			r.out().Toned(terminal.Loss, "removes: ", "%s", text)
-		}
+	if !r.omitsRemoved(step) {
+		r.printRemoved(step)
 	}
 	if len(step.Rules) == 0 || r.Opts.Details { // otherwise the table of calls has them
 		for _, text := range step.Adds {
@@ -87,6 +89,32 @@ func (r *run) printEdits(step *rollout.Step) {
 		case api.ConsequenceBreaksLookup:
 			r.out().Warning("stops: ", "%s", call)
 		}
+	}
+}
+
+// omitsRemoved reports whether the rules that a step removes are details. A user has seen those of a narrowing in its question.
+func (r *run) omitsRemoved(step *rollout.Step) bool {
+	return r.isBriefTerminal() && (step.Action == rollout.TryNarrow || (step.Action == rollout.Narrow && r.Opts.Out == ""))
+}
+
+func (r *run) isBriefTerminal() bool { return r.terminal != nil && !r.Opts.Details }
+
+func (r *run) printRemoved(step *rollout.Step) {
+	for _, text := range step.Removes {
+		r.out().Toned(terminal.Loss, "removes: ", "%s", text)
+	}
+}
+
+// printNarrowed names the policies whose removed rules are not listed.
+func (r *run) printNarrowed(steps []*rollout.Step) {
+	var names []string
+	for _, step := range steps {
+		if r.omitsRemoved(step) {
+			names = ordered.Union(names, step.Narrows)
+		}
+	}
+	if len(names) > 0 {
+		r.out().Prose("This narrows %s to the calls that were seen.", rollout.List(names))
 	}
 }
 

@@ -34,6 +34,7 @@ type run struct {
 
 	followUps   []api.Question // printed with the open questions
 	explained   []api.Choice   // so far
+	noted       []string       // the notes that were printed
 	lastChoices string         // those of the latest question
 	offeredEach bool           // the answer each was explained for ports
 	open        []string       // see [rollout.Run.NoteOpen]

@@ -16,6 +16,9 @@ import (
 
 // take shows some steps, and applies or writes those that are confirmed: first all that block nothing, and then the others.
 func (r *run) take(ctx context.Context, steps []*rollout.Step) error {
+	if r.isBriefTerminal() {
+		steps = r.LeaveToOwners(ctx, steps)
+	}
 	for len(steps) > 0 {
 		b, rest, err := r.NextBatch(ctx, steps)
 		if err == nil && len(b.Steps) > 0 {

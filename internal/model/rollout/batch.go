@@ -70,7 +70,36 @@ func (r *Run) Postpone(b Batch, rest []*Step) []*Step {
 
 // isForeign reports whether a step edits a policy of another tool. It will only yield a patch, and must hold back no other.
 func (r *Run) isForeign(ctx context.Context, step *Step) bool {
-	return r.Opts.Out == "" && slices.ContainsFunc(step.Change.Docs, func(d Document) bool { return d.Edit != nil && !r.editable(ctx, d.Key) })
+	return len(r.foreignPolicies(ctx, step)) > 0
+}
+
+func (r *Run) foreignPolicies(ctx context.Context, step *Step) (names []string) {
+	for _, d := range step.Change.Docs {
+		if r.Opts.Out == "" && d.Edit != nil && !r.editable(ctx, d.Key) {
+			names = append(names, d.Key.String())
+		}
+	}
+	return names
+}
+
+// LeaveToOwners returns some steps without the narrowings that can only yield a patch, so that a user confirms no change
+// that will not happen. The report names their policies instead.
+func (r *Run) LeaveToOwners(ctx context.Context, steps []*Step) []*Step {
+	isLeft := func(s *Step) bool { return s.Action == Narrow && s.State == Planned && r.isForeign(ctx, s) }
+	var names []string
+	for _, step := range steps {
+		if isLeft(step) {
+			names = append(names, r.foreignPolicies(ctx, step)...)
+		}
+	}
+	if len(names) == 0 {
+		return steps
+	}
+
+	r.Report.Waitf("", "only the tool that manages %s can narrow the rules there; the next command prints patches for it", List(names))
+	r.needsPatches = true
+	r.Report.Steps = slices.DeleteFunc(slices.Clone(r.Report.Steps), isLeft)
+	return slices.DeleteFunc(slices.Clone(steps), isLeft)
 }
 
 // join gives a batch one request for all of its steps. It reports false if their edits conflict, or if they are safe only

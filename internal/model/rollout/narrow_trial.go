@@ -133,6 +133,7 @@ func (r *Run) planNarrowed(ctx context.Context, t *narrowTrial, busy map[string]
 		before := cmp.Or(r.Facts.active(shadow.Key()), &ActivePolicy{}).YAML
 		for _, x := range without(permissionsIn(before), reasons.Allowed(shadow.parsed)) {
 			step.Removes = append(step.Removes, fmt.Sprintf("%s (%s)", exposure.Describe(r.Facts.Words, r.Facts.list(shadow.Selects), x), shadow.Key()))
+			step.Narrows = ordered.Union(step.Narrows, []string{shadow.Key().String()})
 		}
 		if shadow.wide && !shadow.tries().Removes {
 			step.Risks = append(step.Risks, shadow.Key().String()+" still restricts future "+r.Facts.Words.Pod()+"s, which lose these permissions too")

@@ -68,6 +68,8 @@ type Run struct {
 	trials    []*narrowTrial
 	undecided []string // the services of the open questions about excess
 	verbatim  []string // the parts of the risks of steps that are a command, or may contain one
+
+	needsPatches bool // see [Run.LeaveToOwners]
 }
 
 // NewRun returns a run without facts.
@@ -188,6 +190,8 @@ func (r *Run) Conclude() {
 		// Only a run for the whole namespace asks about the policy that keeps the project open.
 		namespace, _ := r.scope()
 		r.Report.Next = r.Facts.protectAll(namespace).String()
+	case r.needsPatches:
+		r.Report.Next = r.Command().Flag("--details").String()
 	case !r.Report.Done:
 		r.Report.Next = r.Command().String()
 	}

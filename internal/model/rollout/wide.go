@@ -26,6 +26,7 @@ type wideness struct {
 	services []string
 	policies []api.PolicyExcess // with only their wide parts
 	open     []policy.Direction // that no policy of the service isolates
+	foreign  bool               // the user is told that another tool manages one of the policies
 }
 
 // findWide returns the questions about the excess of the run's services, and notes the policies that it cannot change.
@@ -89,6 +90,10 @@ func (r *Run) decideWide(ctx context.Context, plan *Plan) (questions []api.Quest
 	r.trials = r.narrowTrials()
 	var due []*wideness
 	for _, w := range r.findWide(plan) {
+		isForeign := func(x api.PolicyExcess) bool { return !r.editable(ctx, policy.Key(x.PolicyName)) }
+		if w.foreign = r.Opts.Attended && r.Opts.Out == "" && slices.ContainsFunc(w.policies, isForeign); w.foreign {
+			w.Text += " " + onlyPatches
+		}
 		questions = append(questions, w.Question)
 		if r.waitsForTrial(plan, w) {
 			continue

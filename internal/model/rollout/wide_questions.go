@@ -17,6 +17,9 @@ import (
 // EachChoice answers a joint question by asking its parts.
 const EachChoice = "each"
 
+// onlyPatches says what the answer narrow does for the policies of a chart or a GitOps controller.
+const onlyPatches = "Where another tool manages a policy, you get a patch for it."
+
 func (r *Run) wideChoices() []api.Choice {
 	trial := "only raise alerts at first"
 	if r.Opts.Out != "" {
@@ -110,6 +113,9 @@ func (f *Facts) findings(list []*wideness) (lines []string) {
 		if len(open[d]) > 0 {
 			lines = append(lines, fmt.Sprintf("No policy restricts the calls %s %s.", toOrFrom(d.String()), strings.Join(f.Words.Names(open[d]), ", ")))
 		}
+	}
+	if slices.ContainsFunc(list, func(w *wideness) bool { return w.foreign }) {
+		lines = append(lines, onlyPatches)
 	}
 	return lines
 }
