@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/rules/reasons"
 )
 
 func (s *suggester) isStateful(svc identity.Service) bool {
@@ -24,7 +25,7 @@ func (s *suggester) memberNeeds(svc identity.Service) (out []need) {
 	n := need{
 		peer:     End{Kind: identity.Pod, Service: svc},
 		selector: s.selectorsIn(svc.Namespace).Cluster(svc),
-		reason:   inferred("members", "members of a stateful set reach each other."),
+		reason:   inferred(reasons.Members, "members of a stateful set reach each other."),
 	}
 
 	// An import stands in for what the service's own workloads do not show yet.

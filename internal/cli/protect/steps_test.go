@@ -7,7 +7,10 @@ import (
 	"strings"
 	"testing"
 
+	appsv1 "k8s.io/api/apps/v1"
+
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/rollout"
 )
 
@@ -45,6 +48,18 @@ func TestGeneratedRuleOpensNoDeniedCall(t *testing.T) {
 			s.expect(false, shortcut, firstVisitor)
 		})
 	}
+}
+
+func TestPlanOmitsDeniedCallsBetweenMembers(t *testing.T) {
+	s := newScene(t, "shop/api")
+	s.start("shop/db", func(w *identity.Workload) {
+		w.Labels[appsv1.StatefulSetPodNameLabel] = w.Name
+		w.Ports = []identity.ContainerPort{{Protocol: identity.TCP, Port: 5432}, {Protocol: identity.TCP, Port: 9187}}
+	})
+	s.dial(apiCall)
+	s.apply("enforce", networkPolicy("db", "podSelector: {matchLabels: {app: db}}, ingress: ["+
+		"{from: [{podSelector: {matchLabels: {app: api}}}], ports: [{port: 5432}]}, {ports: [{port: 9187}]}]"))
+	s.protect("narrow\ny\ny\n", "", "itself TCP/9187*", "!TCP/5432*", "!gets no rule")
 }
 
 func TestStepPrintsItsGains(t *testing.T) {

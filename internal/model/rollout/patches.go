@@ -80,7 +80,11 @@ func (r *Run) rework(ctx context.Context, plan *Plan, dir string, intents ...api
 			}
 		}
 		for _, rule := range patch.Rules(api.Effect{Changes: result.Withheld}) {
-			plan.Notef("%s gets no rule, because the active policies deny it", quote.Text(proposal.Line(proposal.Shown(rule, r.Facts.Words.End))))
+			note := plan.Notef
+			if rule.Peer == rule.Service { // the plan does not list this inferred call
+				note = plan.Detailf
+			}
+			note("%s gets no rule, because the active policies deny it", quote.Text(proposal.Line(proposal.Shown(rule, r.Facts.Words.End))))
 		}
 		out = append(out, x)
 	}

@@ -66,6 +66,9 @@ func (r *rework) add(a api.Addition) error {
 			rules = ofAnswers(rules, d, reasons.Of(fresh))
 		}
 		rules = policytext.Minus(rules, r.opening(&target, d, rules, reasons.Of(fresh), nil))
+		if d == policy.Egress {
+			rules = r.withoutDeniedMembers(a.Service, fresh, rules)
+		}
 		if !mustIsolate && len(rules) == 0 {
 			return nil
 		}
@@ -76,6 +79,21 @@ func (r *rework) add(a api.Addition) error {
 		return cmp.Or(r.put(target), r.checkAdded(s, rules, table))
 	})
 	return err
+}
+
+// withoutDeniedMembers withholds the generated egress rules for the calls between a service's members that its ingress
+// denies. They would allow no call, and a plan would list them as if they did.
+func (r *rework) withoutDeniedMembers(service string, fresh *policy.Policy, egress []policy.Rule) []policy.Rule {
+	table := reasons.Of(fresh)
+	return policytext.Without(egress, func(part policy.Rule) bool {
+		x := reasons.Split(policy.Egress, part)[0]
+		isOfMembers := table.Permission(policy.Egress, x.Peer, x.Port).Name == reasons.Members
+		if !isOfMembers || len(r.opening(fresh, policy.Ingress, []policy.Rule{part}, table, nil)) == 0 {
+			return false
+		}
+		r.Withheld = append(r.Withheld, Part{service, x, service})
+		return true
+	})
 }
 
 // ofAnswers returns the parts of generated rules that implement an answer.

@@ -28,10 +28,13 @@ const Declared = "declared"
 // UpstreamText explains the rule for an upstream of a DNS server.
 const UpstreamText = "An upstream of this resolver. It stays allowed if the container's own resolvers change."
 
+// Members is the name of the reason for the calls between the members of a stateful set.
+const Members = "members"
+
 // Reason is why a permission exists. The zero value stands for one that was observed or written by hand.
 type Reason struct {
 	Basis string // api.BasisInferred, api.BasisAccepted or api.BasisWider
-	Name  string // one word, such as "members"; may be empty
+	Name  string // one word, such as [Members]; may be empty
 }
 
 // IsDeclared reports whether a user has accepted the permission for a declared call.
