@@ -34,6 +34,22 @@ func (r *run) planRestarts(ctx context.Context) {
 			Service: m.Service, Command: commands[0], Downtime: r.causesDowntime(ctx, m.Service), UnderWay: r.isRollingOut(ctx, m.Service),
 		})
 	}
+	r.noteNewStarts(ctx)
+}
+
+// noteNewStarts marks the restarts that have happened since the facts were read, as while the user answered a question.
+// It must follow [run.isRollingOut], so that a rollout cannot end unnoticed between the two.
+func (r *run) noteNewStarts(ctx context.Context) {
+	if len(r.Report.Restarts) == 0 || r.env.Kube == nil {
+		return
+	}
+	now, _ := r.client.Learning(ctx) // on an error, the advice rests on the earlier facts
+	for i, x := range r.Report.Restarts {
+		hasStarted := func(s api.ServiceLearning) bool { return s.Service == x.Service && s.StartSeen }
+		if !r.Facts.Learning[x.Service].StartSeen && slices.ContainsFunc(now.Services, hasStarted) {
+			r.Report.Restarts[i].UnderWay = true
+		}
+	}
 }
 
 // causesDowntime reports whether a restart may make a service unavailable. Only a Deployment declares that its pods are
@@ -78,6 +94,7 @@ type controller struct {
 		ObservedGeneration                             int64
 		Replicas, UpdatedReplicas                      int
 		CurrentNumberScheduled, UpdatedNumberScheduled int
+		CurrentRevision, UpdateRevision                string // of a StatefulSet; equal once its new pods are ready
 	}
 }
 
@@ -86,7 +103,8 @@ func (c *controller) isRollingOut() bool {
 		return false // old pods stay until the user acts
 	}
 	s := c.Status
-	return s.ObservedGeneration < c.Metadata.Generation || s.UpdatedReplicas < s.Replicas || s.UpdatedNumberScheduled < s.CurrentNumberScheduled
+	hasOldPods := s.UpdatedReplicas < s.Replicas || s.UpdatedNumberScheduled < s.CurrentNumberScheduled
+	return s.ObservedGeneration < c.Metadata.Generation || hasOldPods || s.CurrentRevision != s.UpdateRevision
 }
 
 // stopsAllPods reports whether a restart of a Deployment may leave none of its pods serving. The successor of a single
@@ -118,13 +136,15 @@ func (r *run) printRestarts() {
 			underWay = append(underWay, r.env.Show(x.Service))
 		}
 	}
+	others := "them"
 	if len(underWay) > 0 {
+		others = "the others"
 		r.paragraph()
-		r.out().Prose("Kubernetes is still replacing the pods of %s. Wait until it is done.", rollout.List(underWay))
+		r.out().Prose("Do not restart %s again: Kubernetes has begun to replace the pods.", rollout.List(underWay))
 	}
 	if len(r.Report.Restarts) > len(underWay) {
 		r.paragraph()
-		r.out().Prose("Wait for the next deployment, or restart them, but %s.", rollout.RestartCost)
+		r.out().Prose("Wait for the next deployment, or restart %s, but %s.", others, rollout.RestartCost)
 	}
 	for _, downtime := range []bool{false, true} {
 		var services []string

@@ -81,6 +81,7 @@ func TestIsRollingOut(t *testing.T) {
 		"{metadata: {generation: 2}, status: {observedGeneration: 2, replicas: 2, updatedReplicas: 2}}": false,
 		"{metadata: {generation: 3}, status: {observedGeneration: 2, replicas: 2, updatedReplicas: 2}}": true,
 		"{status: {currentNumberScheduled: 3, updatedNumberScheduled: 2}}":                              true,
+		"{status: {replicas: 1, updatedReplicas: 1, currentRevision: a, updateRevision: b}}":            true,
 		"{" + midway + "}":                                                          true,
 		"{spec: {paused: true}, " + midway + "}":                                    false,
 		"{spec: {updateStrategy: {type: OnDelete}}, " + midway + "}":                false,
@@ -103,7 +104,7 @@ func TestRestartUnderWayIsNotAdvisedAgain(t *testing.T) {
 	report := &rollout.Report{Restarts: []rollout.Restart{{Service: "shop/db", Downtime: true, UnderWay: true}}}
 	r := &run{env: env, Run: &rollout.Run{Opts: &rollout.Options{Kubernetes: true}, Facts: &rollout.Facts{}, Report: report}}
 	r.printRestarts()
-	if got, want := out.String(), "Kubernetes is still replacing the pods of shop/db. Wait until it is done.\n"; got != want {
+	if got, want := out.String(), "Do not restart shop/db again: Kubernetes has begun to replace the pods.\n"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }
