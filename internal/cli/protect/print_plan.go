@@ -94,7 +94,7 @@ func (r *run) printEdits(step *rollout.Step) {
 
 // omitsRemoved reports whether the rules that a step removes are details. A user has seen those of a narrowing in its question.
 func (r *run) omitsRemoved(step *rollout.Step) bool {
-	return r.isBriefTerminal() && (step.Action == rollout.TryNarrow || (step.Action == rollout.Narrow && r.Opts.Out == ""))
+	return r.isBriefTerminal() && (step.Action == rollout.TryNarrow || len(step.Narrows) > 0)
 }
 
 func (r *run) isBriefTerminal() bool { return r.terminal != nil && !r.Opts.Details }
@@ -114,7 +114,7 @@ func (r *run) printNarrowed(steps []*rollout.Step) {
 		}
 	}
 	if len(names) > 0 {
-		r.out().Prose("This narrows %s to the calls that were seen.", rollout.List(names))
+		r.out().Prose("This narrows %s.", rollout.List(names))
 	}
 }
 

@@ -93,7 +93,7 @@ func (r *Run) planNarrowed(ctx context.Context, t *narrowTrial, busy map[string]
 	case slices.ContainsFunc(t.services, func(service string) bool { return !r.Opts.Selects(service) }):
 		plan.Notef("narrower policies are being tried for further services; to continue: %s", r.Facts.Covering(t.services))
 		return plan, nil
-	case t.retracted || t.differsFrom(r.Opts.Answers):
+	case t.retracted || t.differsFrom(r.Opts.Answers) || r.admitsRefusedClient(ctx, t):
 		plan.Waitf("", "your answer differs from the one that is being tried for %s; "+
 			"once the policies that try it are deleted, the next run applies it and asks the other questions again", r.Facts.list(t.services))
 		return discard()
@@ -139,8 +139,27 @@ func (r *Run) planNarrowed(ctx context.Context, t *narrowTrial, busy map[string]
 			step.Risks = append(step.Risks, shadow.Key().String()+" still restricts future "+r.Facts.Words.Pod()+"s, which lose these permissions too")
 		}
 	}
+	if slices.ContainsFunc(t.shadows, func(p ActivePolicy) bool { return p.tries().Removes }) {
+		step.Narrows = nil // a deleted policy no longer restricts future workloads, so the step is more than a narrowing
+	}
 	err = r.finishNarrowing(ctx, &plan, step, results[0].docs)
 	return plan, err
+}
+
+// admitsRefusedClient reports whether a shadow has a rule for an unidentified client that an answer denies. A script can
+// begin a trial without that answer, so the shadow need not record another one.
+func (r *Run) admitsRefusedClient(ctx context.Context, t *narrowTrial) bool {
+	for _, shadow := range t.shadows {
+		for _, service := range shadow.Selects {
+			questions, _ := r.questionsOf(ctx, service) // the steps that need them report the error
+			for _, q := range questions {
+				if slices.ContainsFunc(reasons.Allowed(shadow.parsed), func(x reasons.Permission) bool { return refusesUnidentified(q, x) }) {
+					return true
+				}
+			}
+		}
+	}
+	return false
 }
 
 // adoption returns the intent that promotes the shadows of a trial. If its result no longer applies, changed says where.

@@ -145,7 +145,7 @@ type Step struct {
 	Policies string             `json:"policies,omitempty"` // YAML
 	Rules    []api.ProposedRule `json:"rules,omitempty"`    // what it allows and closes, and why
 	Removes  []string           `json:"removes,omitempty"`  // permissions of active policies
-	Narrows  []string           `json:"-"`                  // the policies that lose them, if a trial of narrower ones ends
+	Narrows  []string           `json:"-"`                  // the policies that lose them, if it only narrows
 	Adds     []string           `json:"adds,omitempty"`     // the permissions that replace those
 	Patch    string             `json:"patch,omitempty"`    // the change as YAML, if another tool owns one of the policies
 	Effect   api.Effect         `json:"effect,omitzero"`    // on the permissions of active policies

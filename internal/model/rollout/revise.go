@@ -115,7 +115,7 @@ func (v *revision) contradicts(x reasons.Permission, why reasons.Reason) bool {
 	})
 	return slices.ContainsFunc(v.answered, func(q api.Question) bool {
 		if proposal.ParseID(q.ID).Kind == proposal.Unidentified { // it says nothing about other clients of the ports
-			return isAbout(q, x) && denies(q) && namesClient(q, x.Peer)
+			return refusesUnidentified(q, x)
 		}
 		return isAbout(q, x) && ((isBroad(x) && !leftOpen) || (isOutside(x.Peer) && (denies(q) || why.Name == proposal.Published)))
 	})
@@ -141,6 +141,11 @@ func (v *revision) implements(q api.Question, x reasons.Permission) bool {
 	return slices.ContainsFunc(v.generated.Rules, func(r api.ProposedRule) bool {
 		return r.Question == q.ID && r.Direction == x.Direction.String() && intersect(r.Ports, ports)
 	})
+}
+
+// refusesUnidentified reports whether a permission is for an unidentified client that the answer to a question denies.
+func refusesUnidentified(q api.Question, x reasons.Permission) bool {
+	return proposal.ParseID(q.ID).Kind == proposal.Unidentified && denies(q) && isAbout(q, x) && namesClient(q, x.Peer)
 }
 
 // namesClient reports whether a peer is just the address of a client in the evidence of a question.
