@@ -2,12 +2,13 @@ package state
 
 import (
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/rules/permit"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
 // ShadowSets has the policy sets needed to evaluate shadows.
 type ShadowSets struct {
-	Set  *policy.Set // with every shadow active
+	Set  *policy.Set // with every shadow active, except those of an incomplete group
 	only *policy.Set // the shadows, as if nothing else were active
 }
 
@@ -33,5 +34,24 @@ func newShadowSets(snap *Policies) (*ShadowSets, error) {
 		return nil, nil
 	}
 	only, err := policy.NewSet(list...)
-	return &ShadowSets{Set: snap.Promoted(), only: only}, err
+	sets := &ShadowSets{Set: snap.Set, only: only}
+	if complete := completeShadows(list); len(complete) > 0 {
+		sets.Set = snap.Promoted(complete...)
+	}
+	return sets, err
+}
+
+// completeShadows omits the shadows that depend on missing ones. Kubernetes delivers the shadows of a narrowing one by
+// one, and one of them alone may deny a call that another allows.
+func completeShadows(shadows []policy.Policy) (out []PolicyRef) {
+	sizes := map[string]int{}
+	for i := range shadows {
+		sizes[permit.TriedBy(&shadows[i]).Group]++
+	}
+	for i := range shadows {
+		if tried := permit.TriedBy(&shadows[i]); tried.Group == "" || tried.IsComplete(sizes[tried.Group]) {
+			out = append(out, PolicyRef{Key: shadows[i].Key(), Shadow: true})
+		}
+	}
+	return out
 }
