@@ -82,6 +82,9 @@ func (r *run) confirm(b rollout.Batch) bool {
 		return r.Opts.Yes
 	}
 	title := r.title(b.Steps)
+	if b.OnlyPatch {
+		title = "print the patch to " + title
+	}
 	for {
 		answer := r.ask(strings.ToUpper(title[:1]) + title[1:] + "? [y/N, d for details]")
 		if answer != "d" && answer != "s" {

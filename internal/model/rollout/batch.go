@@ -15,6 +15,8 @@ type Batch struct {
 	Steps   []*Step
 	Request api.ApplyRequest
 	Preview api.Preview // of Request
+
+	OnlyPatch bool // it narrows or prunes a policy of another tool
 }
 
 // NextBatch returns the steps that block nothing or, if there are none, the others. Those that are held back leave the
@@ -44,6 +46,7 @@ func (r *Run) NextBatch(ctx context.Context, steps []*Step) (b Batch, rest []*St
 		step.SetPreview(p)
 		if b.Steps = append(b.Steps, step); len(b.Steps) == 1 {
 			b.Request, b.Preview = step.Request(), p
+			b.OnlyPatch = (step.Action == Narrow || step.Action == Prune) && r.isForeign(ctx, step)
 		}
 	}
 
