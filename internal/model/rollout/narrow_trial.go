@@ -267,8 +267,8 @@ func (r *Run) endangersOtherEngine(plan *Plan, step *Step) bool {
 		}
 	}
 	if r.Opts.Kubernetes {
-		step.Risks = append(step.Risks, "rules may move from these NetworkPolicies to Bulkhead's policies; "+
-			"a network plugin that also enforces NetworkPolicies would then block their calls")
+		step.Risks = append(step.Risks, "if your network plugin also enforces NetworkPolicies, do not narrow them: "+
+			"it would block calls that only Bulkhead's policies then allow")
 	}
 	return false
 }
