@@ -150,10 +150,11 @@ func (r *Run) planNarrowed(ctx context.Context, t *narrowTrial, busy map[string]
 // begin a trial without that answer, so the shadow need not record another one.
 func (r *Run) admitsRefusedClient(ctx context.Context, t *narrowTrial) bool {
 	for _, shadow := range t.shadows {
+		allowed := reasons.Allowed(shadow.parsed)
 		for _, service := range shadow.Selects {
 			questions, _ := r.questionsOf(ctx, service) // the steps that need them report the error
 			for _, q := range questions {
-				if slices.ContainsFunc(reasons.Allowed(shadow.parsed), func(x reasons.Permission) bool { return refusesUnidentified(q, x) }) {
+				if slices.ContainsFunc(allowed, func(x reasons.Permission) bool { return refusesUnidentified(q, x) }) {
 					return true
 				}
 			}

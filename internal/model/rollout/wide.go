@@ -26,7 +26,7 @@ type wideness struct {
 	services []string
 	policies []api.PolicyExcess // with only their wide parts
 	open     []policy.Direction // that no policy of the service isolates
-	foreign  bool               // the user is told that another tool manages one of the policies
+	foreign  bool               // the question says that another tool manages one of the policies
 }
 
 // findWide returns the questions about the excess of the run's services, and notes the policies that it cannot change.
