@@ -33,6 +33,9 @@ type directories struct {
 	byNamespace map[string]cachedDirectory // see [api.PathServices]
 	displayed   map[string]string          // by stored name; see [Env.displayOfFew]
 	ofFiles     *directory.Directory       // replaces the daemon's
+
+	findContainers sync.Once
+	hasContainers  bool // see [Platform.Containers]
 }
 
 type cachedDirectory struct {

@@ -67,9 +67,7 @@ func (env *Env) Words() directory.Words {
 	return env.projects(onlyProjects).Words()
 }
 
-func (env *Env) showsDisplayNames() bool {
-	return env.PrintsText() && (env.directories.usesDaemon.Load() || env.directories.ofFiles != nil)
-}
+func (env *Env) showsDisplayNames() bool { return env.PrintsText() && env.hasDirectory() }
 
 // maxSingleNames is the number of display names that a command requests one by one, before it requests all.
 const maxSingleNames = 4

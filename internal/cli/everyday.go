@@ -1,11 +1,7 @@
 package cli
 
 import (
-	"context"
 	"regexp"
-	"slices"
-	"strings"
-	"sync"
 
 	"github.com/spf13/cobra"
 
@@ -18,10 +14,7 @@ import (
 // so it is translated when it is printed.
 
 // everyday is the state of such a command.
-type everyday struct {
-	brief        bool
-	onContainers func() bool
-}
+type everyday struct{ brief bool }
 
 // Everyday makes cmd an everyday command. details says what --details adds.
 func (env *Env) Everyday(cmd *cobra.Command, details string) *cobra.Command {
@@ -31,29 +24,13 @@ func (env *Env) Everyday(cmd *cobra.Command, details string) *cobra.Command {
 		if !env.rewrites() {
 			env.Err = suggestionWriter{env.Err, env}
 		}
-		env.everyday = &everyday{
-			brief:        !*wantsDetails && !dryRun && env.Output != "wide",
-			onContainers: sync.OnceValue(func() bool { return env.onContainers(cmd.Context()) }),
-		}
+		env.everyday = &everyday{brief: !*wantsDetails && !dryRun && env.Output != "wide"}
 	}
 	return cmd
 }
 
 // Brief reports whether the command omits its details. Nothing that a user must act on is a detail.
 func (env *Env) Brief() bool { return env.everyday != nil && env.everyday.brief }
-
-// onContainers reports whether the command is about containers of an engine. Without projects, only the daemon knows that.
-func (env *Env) onContainers(ctx context.Context) bool {
-	if inProjects := env.Words().Containers(); inProjects || env.Kube != nil || !env.directories.usesDaemon.Load() {
-		return inProjects
-	}
-	ctx, cancel := context.WithTimeout(ctx, directoryWait)
-	defer cancel()
-	client := env.RawClient()
-	defer client.Close()
-	status, _ := client.Status(ctx) // the command's own request reports a failure
-	return status.Containers
-}
 
 var (
 	// storedName matches a name in the namespace of containers. Group 3 is set if it only begins a path.
@@ -74,12 +51,12 @@ func (env *Env) translate(text string) string {
 	}
 	text = storedName.ReplaceAllStringFunc(text, func(match string) string {
 		if m := storedName.FindStringSubmatch(match); m[3] == "" {
-			return m[1] + env.shortestName(m[2])
+			return m[1] + env.Platform().Name(policy.DefaultNamespace+"/"+m[2])
 		}
 		return match
 	})
 	return clusterTerm.ReplaceAllStringFunc(text, func(match string) string {
-		if m := clusterTerm.FindStringSubmatch(match); env.everyday.onContainers() {
+		if m := clusterTerm.FindStringSubmatch(match); env.Platform().Containers() {
 			return m[1] + containerTerms[m[2]] + m[3]
 		}
 		return match
@@ -88,29 +65,8 @@ func (env *Env) translate(text string) string {
 
 // NodeLabel returns "node" or "host", for a label or a column of an everyday command.
 func (env *Env) NodeLabel() string {
-	if env.everyday != nil && env.everyday.onContainers() {
+	if env.everyday != nil && env.Platform().Containers() {
 		return directory.Host
 	}
 	return policy.NetworkNode
-}
-
-// argumentWords have a meaning of their own as an argument, in addition to those of [Endpoint].
-var argumentWords = []string{directory.Host, "from", "source", "change"}
-
-// shortestName returns the name that commands accept for a service, a container or a policy in the namespace of containers.
-func (env *Env) shortestName(base string) string {
-	stored := policy.DefaultNamespace + "/" + base
-	m, err := env.projects(onlyProjects).Find(stored)
-	switch {
-	case err == nil && m.By == directory.ByName:
-		if display := env.ShowService(stored); display != stored {
-			return display
-		}
-	case err == nil && m.By == directory.ByWorkload && strings.Contains(base, "."): // a task of Swarm is no end of a call
-		return base
-	}
-	if Endpoint(base) != stored || slices.Contains(argumentWords, base) || !env.everyday.onContainers() {
-		return stored
-	}
-	return base
 }

@@ -8,7 +8,6 @@ import (
 	"io"
 	"slices"
 	"strings"
-	"text/tabwriter"
 	"time"
 
 	"sigs.k8s.io/yaml"
@@ -99,45 +98,20 @@ func (env *Env) writeYAML(v any) error {
 	return err
 }
 
-// maxCell is the maximum width of a table cell without -o wide.
-const maxCell = 60
-
-// cell escapes text for a table and elides the middle of long values, except in the last column.
-func (env *Env) cell(text string, last bool) string {
-	text = env.translate(quote.Text(text)) // before the columns are aligned
-	if r := []rune(text); len(r) > maxCell && !last && env.Output != "wide" {
-		const head = maxCell * 2 / 3
-		const tail = maxCell - head - 1
-		text = string(r[:head]) + "…" + string(r[len(r)-tail:])
-	}
-	return text
-}
-
-var coloredColumns = []string{"VERDICT", "MODE", "SEVERITY"}
-
-// Table writes rows under a header. An empty cell becomes a dash, unless it is the last of its row.
+// Table is like [View.Table], and shows the display names of services.
 func (env *Env) Table(header string, rows [][]string) {
 	names := strings.Fields(header)
-	w := tabwriter.NewWriter(env.Out, 0, 0, 2, ' ', 0)
-	for _, row := range append([][]string{names}, rows...) {
+	shown := make([][]string, len(rows))
+	for r, row := range rows {
 		for i, cell := range row {
 			if i < len(names) && slices.Contains(serviceColumns, names[i]) {
 				cell = env.Show(cell)
 			}
-			cell = env.cell(cell, i == len(row)-1)
-			if i > 0 {
-				fmt.Fprint(w, "\t")
-			}
-			if env.Color && slices.Contains(coloredColumns, names[i]) {
-				cell = paint(cell)
-			} else if cell == "" && i < len(row)-1 {
-				cell = "-"
-			}
-			fmt.Fprint(w, cell)
+			shown[r] = append(shown[r], env.translate(quote.Text(cell))) // before the columns are aligned
 		}
-		fmt.Fprintln(w)
 	}
-	_ = w.Flush() // Print returns the error
+	v := View{Printer: terminal.Printer{W: env.Out, Color: env.Color}, wide: env.Output == "wide"}
+	v.Table(header, shown)
 }
 
 // Age formats the time since t, such as 45s, 12m, 7h or 3d. It is empty for the zero time.

@@ -44,7 +44,7 @@ func TestBriefPreviewLimitsOnlyOpenedCalls(t *testing.T) {
 	for brief, opens := range map[bool]int{true: LongReport, false: len(p.Opens)} {
 		var out strings.Builder
 		env := NewEnv(nil, &out, &out)
-		env.everyday = &everyday{brief: brief, onContainers: func() bool { return false }}
+		env.everyday = &everyday{brief: brief}
 		env.PrintPreview(p)
 
 		got := out.String()

@@ -12,9 +12,12 @@ import (
 // messages are untrusted. JSON and YAML output is escaped by its encoder instead.
 func (env *Env) Sanitize(v any) {
 	if env.PrintsText() {
-		sanitize(reflect.ValueOf(v))
+		escapeControls(v)
 	}
 }
+
+// escapeControls is [Env.Sanitize] for any output format.
+func escapeControls(v any) { sanitize(reflect.ValueOf(v)) }
 
 // sanitize escapes strings in place.
 func sanitize(v reflect.Value) {

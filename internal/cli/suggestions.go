@@ -62,8 +62,11 @@ func (env *Env) rewrites() bool { return env.commands != nil || env.everyday != 
 
 // Suggest returns a text in which the suggested commands begin as this invocation did. It also translates the text of an
 // everyday command.
-func (env *Env) Suggest(text string) string {
-	return suggestion.ReplaceAllStringFunc(env.translate(text), func(match string) string {
+func (env *Env) Suggest(text string) string { return env.withProgram(env.translate(text)) }
+
+// withProgram returns a text in which the suggested commands begin as this invocation did.
+func (env *Env) withProgram(text string) string {
+	return suggestion.ReplaceAllStringFunc(text, func(match string) string {
 		if m := suggestion.FindStringSubmatch(match); env.commands[m[2]] != "" {
 			start := env.commands[m[2]]
 			if m[6] != "" || env.isElsewhere(m[4], m[5]) {

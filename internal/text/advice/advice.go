@@ -1,0 +1,45 @@
+// Package advice defines the commands that a result suggests. Each states its purpose, so that a script can choose one and
+// a test can check its effect. A result lists them in the field "advice", with the narrowest remedy first.
+package advice
+
+// Advice is a command that does what its purpose states, and nothing else.
+type Advice struct {
+	Command string  `json:"command"` // one line for a shell, without placeholders
+	Purpose Purpose `json:"purpose"`
+
+	// The subjects of the purpose. They have stored names, even if the command has display names.
+	Calls    []Call   `json:"calls,omitempty"`
+	Services []string `json:"services,omitempty"` // empty means all services
+	Change   uint64   `json:"change,omitempty"`
+}
+
+// Purpose is the effect that a suggested command has on calls.
+type Purpose string
+
+// The purposes.
+const (
+	Inspect Purpose = "inspect" // prints information, and changes nothing
+	Record  Purpose = "record"  // stores a decision or an acknowledgement, and changes no verdict
+	Allow   Purpose = "allow"   // allows Calls, and no others
+	Deny    Purpose = "deny"    // denies Calls, and no others
+	Undo    Purpose = "undo"    // restores the verdicts that Change replaced
+
+	Protect    Purpose = "protect"    // takes the next step toward enforcing Services, and blocks no learned call
+	Enforce    Purpose = "enforce"    // makes Services block the calls that policy denies, and opens nothing
+	Open       Purpose = "open"       // makes Services stop blocking, and blocks nothing
+	Quarantine Purpose = "quarantine" // blocks the calls of Services, and opens nothing
+	Release    Purpose = "release"    // ends the quarantine of Services, and blocks nothing
+	Apply      Purpose = "apply"      // applies or deletes policies, whose effect the result has shown
+
+	Restart Purpose = "restart" // restarts Services, after which all their calls still pass
+	Repair  Purpose = "repair"  // repairs a node or the installation, and changes no policy or mode
+)
+
+// Call is a kind of connection, or the lookup of a name. An end is a service, a DNS name, an address or a network.
+type Call struct {
+	Client   string `json:"client"`
+	Server   string `json:"server"`
+	Protocol string `json:"protocol"` // "lookup" for a lookup, which has no port
+	Port     uint16 `json:"port,omitempty"`
+	EndPort  uint16 `json:"endPort,omitempty"` // the last port of a range
+}
