@@ -15,6 +15,11 @@ import (
 
 var elementsBlock = regexp.MustCompile(`elements = \{([^}]*)\}`)
 
+// opaqueQueue is what a build of nft without libxtables prints for the NFQUEUE target, whatever its options are.
+const opaqueQueue = `xt target "NFQUEUE"`
+
+var queueStatement = regexp.MustCompile(`queue (flags bypass )?to \d+`)
+
 // unordered normalizes nft output for comparison. It sorts the elements of each set, whose order and line breaks vary,
 // and sorts sets and chains by name.
 func unordered(nft string) string {
@@ -26,7 +31,7 @@ func unordered(nft string) string {
 		sort.Strings(list)
 		return "elements = { " + strings.Join(list, ", ") + " }"
 	})
-	nft = regexp.MustCompile(`(?m) # progname .*|^\tflags owner\n\n?`).ReplaceAllString(nft, "")
+	nft = regexp.MustCompile(`(?m) # progname .*|^\tflags owner(,persist)?\n\n?`).ReplaceAllString(nft, "")
 	// If the NFQUEUE target replaces the queue expression, nft prints it in iptables syntax, with warnings about an
 	// unknown family.
 	nft = regexp.MustCompile(`(?m)^# Warning: .*\n|libxtables: .*\n`).ReplaceAllString(nft, "")
@@ -60,7 +65,11 @@ func TestGoldenInKernel(t *testing.T) {
 					where = node
 				}
 				got := kerneltest.In(t, where, "nft", "-s", "list", "table", table.Family.String(), table.Name)
-				if diff := cmp.Diff(unordered(table.String()), unordered(got)); diff != "" {
+				want := kerneltest.Respell(t, table.String())
+				if strings.Contains(got, opaqueQueue) {
+					want = queueStatement.ReplaceAllString(want, opaqueQueue)
+				}
+				if diff := cmp.Diff(unordered(want), unordered(got)); diff != "" {
 					t.Errorf("table %s (- ours, + nft):\n%s", table.Name, diff)
 				}
 			}

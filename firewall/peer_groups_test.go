@@ -167,7 +167,7 @@ func TestGroupMemberIsRevoked(t *testing.T) {
 			server.apply(t, policy.Enforce, sides)
 			for i, table := range server.ns.have.Tables {
 				listed := kerneltest.In(t, []string{server.path, node.path}[i], "nft", "-s", "list", "table", table.Family.String(), table.Name)
-				if diff := cmp.Diff(groupLines(table.String()), groupLines(listed)); diff != "" {
+				if diff := cmp.Diff(groupLines(kerneltest.Respell(t, table.String())), groupLines(listed)); diff != "" {
 					t.Errorf("table %s (- ours, + nft):\n%s", table.Name, diff)
 				}
 			}
