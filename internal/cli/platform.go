@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/directory"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 	"github.com/bulkhead-firewall/bulkhead/policy"
@@ -90,6 +91,17 @@ func (p Platform) End(stored string) string {
 		return p.Node()
 	}
 	return p.Name(stored)
+}
+
+// Change returns a recorded change whose services, workloads and policies have the names of [Platform.Name].
+func (p Platform) Change(c api.RecordedChange) api.RecordedChange {
+	c.Edits = slices.Clone(c.Edits)
+	for i, e := range c.Edits {
+		if e.Namespace != "" && e.Name != "" {
+			c.Edits[i].Namespace, c.Edits[i].Name = "", p.Name(e.Namespace+"/"+e.Name)
+		}
+	}
+	return c
 }
 
 // Invoked returns one of Bulkhead's own commands or sentences, in which each command begins as this invocation did, such

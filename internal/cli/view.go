@@ -90,13 +90,17 @@ func (v View) DetailIf(isDetail bool) View {
 // Line writes one line that is never wrapped.
 func (v View) Line(format string, args ...any) { fmt.Fprintf(v.W, format+"\n", args...) }
 
-// OmissionNote ends the line that [View.Omitted] writes.
-const OmissionNote = " more; --details lists them"
-
 // Omitted states how many items of a list were written as details, unless they are visible.
 func (v View) Omitted(indent string, n int) {
 	if n > 0 && !v.details {
-		v.Line("%sand %d%s", indent, n, OmissionNote)
+		v.Line("%sand %d more; --details lists them", indent, n)
+	}
+}
+
+// DetailsHint states what --details adds, unless that is visible.
+func (v View) DetailsHint(what string) {
+	if !v.details {
+		v.Prose("To list %s, add --details.", what)
 	}
 }
 

@@ -80,6 +80,16 @@ func (w Words) Service(s identity.Service) string {
 	return w.display(s)
 }
 
+// InSentence is like [Words.Service], and omits the namespace of a container without a project. Its result is no argument
+// of a command, which would resolve it in the project of --namespace.
+func (w Words) InSentence(s identity.Service) string {
+	name := w.Service(s)
+	if w.containers && s.Namespace == hostNamespace && name == s.String() {
+		return s.Name
+	}
+	return name
+}
+
 // Name is [Words.Service] for a stored NAMESPACE/NAME. It returns any other name unchanged, so its result can be an
 // argument of a command.
 func (w Words) Name(name string) string {

@@ -12,8 +12,6 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
-	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
-	"github.com/bulkhead-firewall/bulkhead/internal/text/count"
 )
 
 func (a *app) adopt() *cobra.Command {
@@ -190,33 +188,3 @@ func (a *app) printAdopted(done []api.Unprotected) {
 
 // maxNamed limits the containers that status names; `bulkhead adopt` lists all.
 const maxNamed = 5
-
-// printUnprotected prints the part of the status about containers without rules.
-func (a *app) printUnprotected(list []api.Unprotected, details bool) {
-	var host []string
-	adoptable := 0
-	for _, u := range list {
-		name := containerName(u)
-		if u.HostNetwork {
-			host = append(host, name)
-			continue
-		}
-		adoptable++
-		if adoptable > maxNamed {
-			continue
-		}
-		if u.Node != "" {
-			fmt.Fprintf(a.Out, "no rules   %s on %s: %s; %s, or restart it: %s\n",
-				name, u.Node, u.Reason, command.Adopt(name), u.Restart)
-		} else {
-			fmt.Fprintf(a.Out, "no rules   %s: %s; %s, or restart it: %s\n", name, u.Reason, command.Adopt(name), u.Restart)
-		}
-	}
-	if adoptable > maxNamed {
-		fmt.Fprintf(a.Out, "no rules   %d more; see: bulkhead adopt\n", adoptable-maxNamed)
-	}
-	if details && len(host) > 0 {
-		a.Stdout().Item("host net   ", "%s: %s on the host network, whose calls count as the %s's",
-			count.List(host, maxNamed), count.Of(len(host), "container", "containers"), a.Words().Node())
-	}
-}

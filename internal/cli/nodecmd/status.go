@@ -2,16 +2,14 @@ package nodecmd
 
 import (
 	"context"
-	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
-	"github.com/bulkhead-firewall/bulkhead/internal/text/count"
-	"github.com/bulkhead-firewall/bulkhead/internal/text/terminal"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/advice"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 )
 
 func (a *app) status() *cobra.Command {
@@ -20,180 +18,119 @@ func (a *app) status() *cobra.Command {
 		Short: "Show what is enforced, and what needs attention",
 		Args:  cli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			s, err := a.NodesStatus(cmd.Context())
+			r, err := a.statusResult(cmd.Context())
 			if err != nil {
 				return err
 			}
-			a.findRemovedRules(cmd.Context(), &s)
-			return a.Print(s, func() { a.printStatus(cmd.Context(), s) })
+			return cli.Render(a.Env, r, PrintStatus)
 		},
 	}), "also show the daemons, their versions and their totals")
 }
 
-func (a *app) printStatus(ctx context.Context, s api.Status) {
-	if s.Emergency != nil {
-		a.Stdout().Warning("EMERGENCY  ", "%s; to lift it: %s", cli.EmergencyText(s.Emergency), terminal.Verbatim(cli.LiftCommand))
+// StatusResult is the result of "status".
+type StatusResult struct {
+	api.Status
+
+	OnlyNode    string        `json:"onlyNode,omitempty"`    // the value of --node
+	Summary     *summary      `json:"summary,omitempty"`     // of all nodes; nil with --node, or if the daemon is too old
+	Notices     []notice      `json:"notices,omitempty"`     // at most one of each kind
+	Unprotected []unprotected `json:"unprotected,omitempty"` // adds advice to the list of the daemon
+}
+
+// notice is a condition for which there is a command.
+type notice struct {
+	Kind   string          `json:"kind"`
+	Count  int             `json:"count"`
+	Advice []advice.Advice `json:"advice"`
+}
+
+// The kinds of notices, and what each counts.
+const (
+	noticeEmergency   = "emergency"   // the switch, which is on
+	noticeAlerts      = "alerts"      // open alerts
+	noticeUnconfirmed = "unconfirmed" // workloads whose rules are not confirmed
+	noticeNoRules     = "no-rules"    // workloads without rules
+	noticeAdoptable   = "adoptable"   // containers that run without Bulkhead, and could have rules
+	noticeDegraded    = "degraded"    // workloads with an error or without a guard
+	noticePending     = "pending"     // the change that waits for confirmation
+)
+
+// notice returns the count and the command of a notice, or 0 if the result has none of that kind.
+func (r *StatusResult) notice(kind string) (count int, command string) {
+	if i := slices.IndexFunc(r.Notices, func(n notice) bool { return n.Kind == kind }); i >= 0 {
+		return r.Notices[i].Count, r.Notices[i].Advice[0].Command
 	}
-	summarized := a.Node == "" && a.printSummary(ctx, s) // it covers all nodes
-	details := !summarized || !a.Brief()
-	if details {
-		a.printTotals(s)
+	return 0, ""
+}
+
+// unprotected is a container without rules. Its advice is to adopt it, and then to restart it.
+type unprotected struct {
+	api.Unprotected
+	Advice []advice.Advice `json:"advice,omitempty"`
+}
+
+func (a *app) statusResult(ctx context.Context) (StatusResult, error) {
+	s, err := a.NodesStatus(ctx)
+	if err != nil {
+		return StatusResult{}, err
 	}
-	if m := s.Cluster; m != nil && (details || len(m.Dead) > 0) {
-		dead := ""
-		if len(m.Dead) > 0 {
-			dead = ", dead: " + strings.Join(m.Dead, ", ")
+	a.findRemovedRules(ctx, &s)
+
+	r := StatusResult{Status: s, OnlyNode: a.Node}
+	if a.Node == "" {
+		r.Summary = a.summarize(ctx, s)
+	}
+	r.addUnprotected(a.Platform())
+	r.addNotices(a.Platform())
+	return r, nil
+}
+
+func (r *StatusResult) addUnprotected(p cli.Platform) {
+	for _, u := range r.Status.Unprotected {
+		row := unprotected{Unprotected: u}
+		if !u.HostNetwork {
+			adopt := command.Adopt(p.Name(containerName(u)))
+			row.Advice = append(row.Advice, advice.Advice{Command: p.Invoked(adopt.String()), Purpose: advice.Repair})
 		}
-		fmt.Fprintf(a.Out, "cluster    %s, %s alive%s\n", m.Name, cli.Plural(m.Alive, "node", "nodes"), dead)
-	}
-	if details {
-		a.printAttachment(s)
-	}
-	a.printNodes(s, details)
-	a.printOutages(s)
-	a.printKubernetes(s.Kubernetes, details)
-	a.printDeadlines(s)
-	a.printUnprotected(s.Unprotected, details)
-	for _, w := range s.Warnings {
-		a.Stdout().Warning("warning    ", "%s", terminal.Message(w))
-	}
-	for _, e := range s.PolicyErrors {
-		a.Stdout().Warning("refused    ", "%s", terminal.Message(e))
-	}
-}
-
-// printOutages prints the nodes whose workloads have no daemon, and the containers that cannot start.
-func (a *app) printOutages(s api.Status) {
-	for _, n := range s.Down {
-		a.Stdout().Warning("no daemon  ", "%s", cli.DownText(n))
-	}
-	for _, text := range cli.FailingStartTexts(s.FailingStarts) {
-		a.Stdout().Warning("no start   ", "%s", text)
-	}
-}
-
-// printAttachment prints how new containers get their rules, and what they do without the daemon. It names the nodes
-// unless all are alike.
-func (a *app) printAttachment(s api.Status) {
-	nodes := s.Nodes
-	if len(nodes) == 0 {
-		nodes = []api.NodeStatus{s.OfNode()}
-	}
-	for _, way := range []struct{ attachment, withoutDaemon, text string }{
-		{attachment: api.AttachmentChain, text: "attachment chained"},
-		{attachment: api.AttachmentNRI, text: "attachment NRI: new pods start open while the daemon is down"},
-		{withoutDaemon: "start", text: "if down    new containers start, and get their rules when the daemon returns"},
-		{withoutDaemon: "wait", text: "if down    new containers wait for the daemon"},
-	} {
-		var names []string
-		for _, n := range nodes {
-			if way.attachment != "" && n.Attachment == way.attachment || way.withoutDaemon != "" && n.WithoutDaemon == way.withoutDaemon {
-				names = append(names, n.Node)
+		if !u.HostNetwork && u.Restart != "" {
+			restart := advice.Advice{Command: u.Restart, Purpose: advice.Restart}
+			if u.Service != "" {
+				restart.Services = []string{u.Service}
 			}
+			row.Advice = append(row.Advice, restart)
 		}
-		if len(names) == len(nodes) {
-			fmt.Fprintln(a.Out, way.text)
-		} else if len(names) > 0 {
-			fmt.Fprintf(a.Out, "%s (%s)\n", way.text, cli.NodeNames(names))
-		}
+		r.Unprotected = append(r.Unprotected, row)
 	}
 }
 
-// printTotals prints the daemon, and the numbers of workloads, services, policies, edges and verdicts.
-func (a *app) printTotals(s api.Status) {
-	a.Stdout().Item("daemon     ", "bulkheadd %s on %s, pid %d, up %s, kernel %s", s.Version, s.Node, s.PID, cli.Age(s.Started), s.Kernel)
-	if s.Role != "" {
-		fmt.Fprintf(a.Out, "your role  %s\n", s.Role)
-	}
-
-	nodes := "this node"
-	daemons := "its daemon"
-	if len(s.Nodes) > 0 {
-		nodes = cli.Plural(len(s.Nodes), "node", "nodes")
-		daemons = "each daemon"
-	} else if a.Node != "" {
-		nodes = s.Node
-	}
-	fmt.Fprintf(a.Out, "workloads  %d on %s\n", s.Workloads, nodes)
-	if p := s.Protection; p != nil {
-		fmt.Fprintf(a.Out, "protection %d enforced, %d open, %d unconfirmed, %d unprotected\n",
-			p[api.ProtectionEnforced], p[api.ProtectionOpen], p[api.ProtectionUnconfirmed], p[api.ProtectionNone])
-	}
-	var modes []string
-	for mode, n := range s.Modes {
-		modes = append(modes, fmt.Sprintf("%d %s", n, mode))
-	}
-	slices.Sort(modes)
-	if len(modes) > 0 {
-		fmt.Fprintf(a.Out, "services   %d: %s\n", s.Services, strings.Join(modes, ", "))
-	}
-	shadows := ""
-	if s.Shadows > 0 {
-		shadows = ", " + cli.Plural(s.Shadows, "shadow", "shadows")
-	}
-	fmt.Fprintf(a.Out, "policies   %d active%s, generation %d\n", s.Policies, shadows, s.Generation)
-	fmt.Fprintf(a.Out, "graph      %s seen on %s\n", cli.Plural(s.Edges, "call", "calls"), nodes)
-	a.Stdout().Item("verdicts   ", "%s, %s, %s sent; on %s, since %s started",
-		denials(s.Counters.Denied, s.Counters.DeniedLookups, "denied"),
-		denials(s.Counters.WouldDeny, s.Counters.WouldDenyLookups, "would be denied in mode enforce"),
-		count.Of(s.Counters.Alerts, "alert", "alerts"), nodes, daemons)
-}
-
-// denials returns a text such as "3 denied (1 lookup)".
-func denials(connections, lookups uint64, outcome string) string {
-	text := fmt.Sprintf("%d %s", connections+lookups, outcome)
-	if lookups > 0 {
-		text += " (" + count.Of(lookups, "lookup", "lookups") + ")"
-	}
-	return text
-}
-
-// printDeadlines prints the unconfirmed change, the trials and the rules that expire.
-func (a *app) printDeadlines(s api.Status) {
-	if p := s.Pending; p != nil {
-		fmt.Fprintf(a.Out, "pending    change %d by %s is rolled back in %.0fs unless confirmed: bulkhead policy confirm\n",
-			p.Generation, p.Who, p.Seconds)
-	}
-	for _, t := range s.Trials {
-		a.Stdout().Item("trial      ", "%s may make new calls until %s (%s)", t.Service, cli.Date(t.Until), cli.Until(&t.Until))
-	}
-	for _, line := range s.Quarantines {
-		fmt.Fprintf(a.Out, "quarantine %s\n", line)
-	}
-	for _, e := range s.Expiring {
-		fmt.Fprintf(a.Out, "expires    %s\n", e)
-	}
-}
-
-// listedNodes is the size of a cluster up to which status lists every node without -o wide.
-const listedNodes = 10
-
-// printNodes lists the nodes that differ from the daemon's, and with details all those of a small cluster.
-func (a *app) printNodes(s api.Status, details bool) {
-	for _, n := range s.Nodes {
-		var notes []string
-		if n.Version != s.Version {
-			notes = append(notes, "version "+n.Version)
-		}
-		if len(n.Degraded) > 0 {
-			notes = append(notes, fmt.Sprintf("%d degraded (see bulkhead doctor)", len(n.Degraded)))
-		}
-		if k := n.Kubernetes; k != nil && !k.Reached {
-			notes = append(notes, "Kubernetes API not reached")
-		}
-		if s.Emergency != nil && n.Emergency == nil {
-			notes = append(notes, "emergency switch off")
-		}
-		if len(notes) > 0 || details && len(s.Nodes) <= listedNodes || a.Output == "wide" {
-			facts := []string{
-				"up " + cli.Age(n.Started),
-				cli.Plural(n.Policies, "policy", "policies"),
-				cli.Plural(n.Workloads, "workload", "workloads"),
-			}
-			fmt.Fprintf(a.Out, "%-10s %s: %s\n", a.NodeLabel(), n.Node, strings.Join(append(facts, notes...), ", "))
+func (r *StatusResult) addNotices(p cli.Platform) {
+	add := func(kind string, count int, purpose advice.Purpose, line string) {
+		if count > 0 {
+			r.Notices = append(r.Notices, notice{kind, count, []advice.Advice{{Command: p.Invoked(line), Purpose: purpose}}})
 		}
 	}
-	for _, line := range cli.MissingLines(s.Missing) {
-		fmt.Fprintf(a.Out, "no answer  %s\n", line)
+
+	if r.Emergency != nil {
+		add(noticeEmergency, 1, advice.Enforce, command.Lift().String())
 	}
+	if r.Pending != nil {
+		add(noticePending, 1, advice.Record, "bulkhead policy confirm")
+	}
+	if r.Summary != nil {
+		add(noticeAlerts, r.Summary.OpenAlerts, advice.Inspect, command.Alerts().Flag("-A").String())
+		add(noticeUnconfirmed, r.Protection[api.ProtectionUnconfirmed], advice.Inspect, "bulkhead workloads -A")
+		add(noticeNoRules, r.Protection[api.ProtectionNone], advice.Inspect, "bulkhead workloads -A")
+	}
+
+	var adoptable, degraded int
+	for _, u := range r.Unprotected {
+		if !u.HostNetwork {
+			adoptable++
+		}
+	}
+	for _, n := range r.Nodes {
+		degraded += len(n.Degraded)
+	}
+	add(noticeAdoptable, adoptable, advice.Inspect, "bulkhead adopt")
+	add(noticeDegraded, degraded, advice.Inspect, command.Doctor("").String())
 }

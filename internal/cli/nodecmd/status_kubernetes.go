@@ -13,8 +13,8 @@ var policyResources = []string{
 	"networkpolicies", "clusternetworkpolicies", "adminnetworkpolicies", "baselineadminnetworkpolicies", "policies", "globalpolicies",
 }
 
-// printKubernetes prints the problems with the API server, and with details the state of the connection.
-func (a *app) printKubernetes(k *api.Kubernetes, details bool) {
+// printKubernetes prints the problems with the API server. A working connection belongs to the totals.
+func printKubernetes(v, totals cli.View, k *api.Kubernetes) {
 	if k == nil {
 		return
 	}
@@ -28,21 +28,24 @@ func (a *app) printKubernetes(k *api.Kubernetes, details bool) {
 	for _, resource := range policyResources {
 		policies += k.Objects[resource]
 	}
-	if details || !k.Reached || !k.Synced {
-		a.Stdout().Item("kubernetes ", "%s %s: %s, %s, %s, %s, %s", k.Server, state,
-			cli.Plural(k.Objects["pods"], "pod", "pods"),
-			cli.Plural(k.Objects["namespaces"], "namespace", "namespaces"),
-			cli.Plural(k.Objects["nodes"], "node", "nodes"),
-			cli.Plural(k.Objects["services"], "Service", "Services"),
-			cli.Plural(policies, "policy", "policies"))
+
+	connection := v
+	if k.Reached && k.Synced {
+		connection = totals
 	}
-	if details && k.Lag > 0 {
-		fmt.Fprintf(a.Out, "           the latest policy was active after %.0f ms\n", k.Lag*1000)
+	connection.Item("kubernetes ", "%s %s: %s, %s, %s, %s, %s", k.Server, state,
+		cli.Plural(k.Objects["pods"], "pod", "pods"),
+		cli.Plural(k.Objects["namespaces"], "namespace", "namespaces"),
+		cli.Plural(k.Objects["nodes"], "node", "nodes"),
+		cli.Plural(k.Objects["services"], "Service", "Services"),
+		cli.Plural(policies, "policy", "policies"))
+	if k.Lag > 0 {
+		totals.Line("           the latest policy was active after %.0f ms", k.Lag*1000)
 	}
 	for _, m := range k.Missing {
-		a.Stdout().Warning("warning    ", "Kubernetes API: %s", m)
+		v.Warning("warning    ", "Kubernetes API: %s", v.Invoked(m))
 	}
 	for _, w := range k.Wrong {
-		a.Stdout().Warning("refused    ", "%s", terminal.Message(w))
+		v.Warning("refused    ", "%s", terminal.Message(v.Invoked(w)))
 	}
 }

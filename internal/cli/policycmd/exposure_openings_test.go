@@ -19,7 +19,9 @@ func period(from, to time.Time, status, reason string) past.Period {
 func openingsText(s *past.Service, gaps ...api.Gap) string {
 	x := past.Exposure{Since: s.Periods[0].From, Until: s.Periods[len(s.Periods)-1].To, Services: []*past.Service{s}, Gaps: gaps}
 	var out strings.Builder
-	(&app{&cli.Env{Out: &out}}).printOpenings(x, "n1")
+	r := pastResultOf(x)
+	r.Node = "n1"
+	PrintPastExposure(cli.NewView(&out, cli.Platform{}, false), r)
 	return strings.Replace(out.String(), x.Until.Format(" MST,"), " UTC,", 1)
 }
 

@@ -7,48 +7,38 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/portset"
-	"github.com/bulkhead-firewall/bulkhead/internal/text/count"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// anyAddress is the peer "world" in a list of outside hosts.
-const anyAddress = "any address"
+// outsideHost is a peer outside that can call a service, or that the service can call.
+type outsideHost struct {
+	Peer   string   `json:"peer"` // "world", an address, a block or a DNS name
+	Except []string `json:"except,omitempty"`
+	Ports  []string `json:"ports"`
+}
 
-// outsideHosts lists the outside peers of one direction with their ports. They have no policy of their own, so the
-// service's permissions decide.
-func outsideHosts(permissions []api.Permission, d policy.Direction) string {
-	var peers []string
-	ports := map[string][]string{}
+// outsideHosts lists the outside peers of one direction. They have no policy of their own, so the service's permissions
+// decide.
+func outsideHosts(permissions []api.Permission, d policy.Direction) (hosts []outsideHost) {
 	for _, p := range permissions {
 		if p.Direction != d.String() {
 			continue
 		}
 		if p.Peer == "anyone" { // the end blocks nothing
-			return anyAddress + " (" + portset.All.Text() + ")"
+			return []outsideHost{{Peer: policy.NetworkWorld, Ports: []string{portset.All.Text()}}}
 		}
 		if !isOutside(p.Peer) {
 			continue
 		}
 
-		peer := p.Peer
-		if peer == policy.NetworkWorld {
-			peer = anyAddress
-		}
-		if len(p.Except) > 0 {
-			peer += " except " + count.List(p.Except, 3)
-		}
-		if ports[peer] == nil {
-			peers = append(peers, peer)
-		}
-		if !slices.Contains(ports[peer], p.Ports) {
-			ports[peer] = append(ports[peer], p.Ports)
+		i := slices.IndexFunc(hosts, func(h outsideHost) bool { return h.Peer == p.Peer && slices.Equal(h.Except, p.Except) })
+		if i < 0 {
+			hosts = append(hosts, outsideHost{p.Peer, p.Except, []string{p.Ports}})
+		} else if !slices.Contains(hosts[i].Ports, p.Ports) {
+			hosts[i].Ports = append(hosts[i].Ports, p.Ports)
 		}
 	}
-
-	for i, peer := range peers {
-		peers[i] += " (" + strings.Join(ports[peer], ", ") + ")"
-	}
-	return count.List(peers, 20)
+	return hosts
 }
 
 // isOutside reports whether a peer is the world, an address, a block or a DNS name.

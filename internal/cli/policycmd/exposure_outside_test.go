@@ -23,7 +23,7 @@ func TestOutsideHosts(t *testing.T) {
 		policy.Ingress: "any address (everything)",
 		policy.Egress:  "any address except 192.0.2.0/24 (TCP/443), 192.0.2.0/24 (TCP/22), *.pay.example (TCP/80, TCP/81)",
 	} {
-		if got := outsideHosts(permissions, d); got != want {
+		if got := hostsText(outsideHosts(permissions, d)); got != want {
 			t.Errorf("%s: got %q, want %q", d, got, want)
 		}
 	}

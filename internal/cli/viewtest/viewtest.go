@@ -12,7 +12,7 @@ import (
 )
 
 // Text decodes the output of -o json, and returns what print writes for it without --details. It fails the test if
-// --details would omit one of those lines.
+// --details would omit one of those lines, other than a hint at that flag.
 func Text[R any](t testing.TB, p cli.Platform, document string, print func(cli.View, R)) string {
 	t.Helper()
 	var result R
@@ -26,7 +26,7 @@ func Text[R any](t testing.TB, p cli.Platform, document string, print func(cli.V
 
 	all := linesOf(detailed.String())
 	for _, line := range linesOf(brief.String()) {
-		if !slices.Contains(all, line) && !strings.HasSuffix(line, cli.OmissionNote) {
+		if !slices.Contains(all, line) && !strings.Contains(line, "--details") {
 			t.Errorf("--details omits the line %q:\n%s", line, &detailed)
 		}
 	}

@@ -58,7 +58,7 @@ func (s *survey) inQuarantine() (names []string) {
 func (s *survey) withOpenLookups() (names []string) {
 	for service := range s.selected {
 		if s.lookupsOf(service) == nil {
-			names = append(names, s.universe.Words.Service(service))
+			names = append(names, s.universe.Words.InSentence(service))
 		}
 	}
 	slices.Sort(names)

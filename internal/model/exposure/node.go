@@ -35,7 +35,7 @@ func (s *survey) nodeLimits() []string {
 	var closed []string
 	for service := range s.selected {
 		if !s.opensToNode(service) {
-			closed = append(closed, s.universe.Words.Service(service))
+			closed = append(closed, s.universe.Words.InSentence(service))
 		}
 	}
 	if s.State.View.NoNode || (len(closed) > 0 && len(closed) == len(s.selected)) {

@@ -34,7 +34,7 @@ type Period struct {
 }
 
 // noRecord is the state of a service that did not run.
-var noRecord = State{Unknown, "no node has a record of it"}
+var noRecord = State{Unknown, "there is no record of it"}
 
 // stateOf classifies what a node confirmed for a workload.
 func stateOf(p api.ProtectionPeriod) State {
