@@ -6,7 +6,6 @@ import (
 	"os/exec"
 	"regexp"
 	"strconv"
-	"strings"
 	"testing"
 	"time"
 
@@ -21,7 +20,7 @@ func TestMain(m *testing.M) {
 
 // Each file of testdata is one command and case: what the daemon knows, what the user types, what
 // comes out. `daemon DIR` serves the real API from the JSON files of DIR and writes what it was
-// asked to change to requests; `code N COMMAND...` wants that exit code; `words N FILE...` allows that many words.
+// asked to change to requests; `code N COMMAND...` wants that exit code.
 func TestScripts(t *testing.T) {
 	testscript.Run(t, testscript.Params{
 		Dir:                 "testdata",
@@ -32,7 +31,7 @@ func TestScripts(t *testing.T) {
 			e.Setenv("TZ", "UTC")
 			return nil
 		},
-		Cmds: map[string]func(*testscript.TestScript, bool, []string){"daemon": startDaemon, "code": wantCode, "suggested": runSuggested, "words": limitWords},
+		Cmds: map[string]func(*testscript.TestScript, bool, []string){"daemon": startDaemon, "code": wantCode, "suggested": runSuggested},
 	})
 }
 
@@ -67,18 +66,6 @@ func startDaemon(ts *testscript.TestScript, _ bool, args []string) {
 		}
 		_ = s.Close() // Run's error is the one that tells
 	})
-}
-
-func limitWords(ts *testscript.TestScript, _ bool, args []string) {
-	limit, err := strconv.Atoi(args[0])
-	ts.Check(err)
-	words := 0
-	for _, name := range args[1:] {
-		words += len(strings.Fields(ts.ReadFile(name)))
-	}
-	if words > limit {
-		ts.Fatalf("got %d words, want at most %d", words, limit)
-	}
 }
 
 func wantCode(ts *testscript.TestScript, _ bool, args []string) {

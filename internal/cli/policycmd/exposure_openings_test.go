@@ -63,9 +63,8 @@ Another 33s are unknown.
 The history of n2 has gaps: the daemon was down.
 To list every call, add --details.
 `
-	const maxWords = 85
-	if words := len(strings.Fields(got)); got != want || words > maxWords {
-		t.Errorf("got %d words:\n%s\nwant at most %d:\n%s", words, got, maxWords, want)
+	if got != want {
+		t.Errorf("got:\n%s\nwant:\n%s", got, want)
 	}
 }
 

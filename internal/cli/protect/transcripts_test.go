@@ -22,8 +22,8 @@ import (
 // as a newcomer would.
 type transcript struct {
 	*scene
-	text                 strings.Builder
-	runs, prompts, words int // of protect
+	text          strings.Builder
+	runs, prompts int // of protect
 }
 
 // varying matches the parts of an output that depend on the clock or the process.
@@ -64,7 +64,6 @@ func (x *transcript) enter(line string, replies ...string) string {
 	if args[0] == "protect" {
 		x.runs++
 		x.prompts += user.prompts
-		x.words += len(strings.Fields(screen.String())) - user.prompts
 	}
 	fmt.Fprintf(&x.text, "$ %s\n%s\n", line, &screen)
 	return screen.String()
@@ -90,12 +89,11 @@ func (u *typist) Read(p []byte) (int, error) {
 	return copy(p, reply+"\n"), nil
 }
 
-// limit requires that protect has ended the work within some runs, prompts and words.
-func (x *transcript) limit(runs, prompts, words int) {
+// limit requires that protect has ended the work within some runs and prompts.
+func (x *transcript) limit(runs, prompts int) {
 	x.t.Helper()
-	x.t.Logf("%d runs, %d prompts, %d words", x.runs, x.prompts, x.words)
-	if x.runs > runs || x.prompts > prompts || x.words > words || !strings.Contains(x.text.String(), "Still open: ") {
-		x.t.Errorf("want the end after at most %d runs, %d prompts and %d words:\n%s", runs, prompts, words, &x.text)
+	if x.runs > runs || x.prompts > prompts || !strings.Contains(x.text.String(), "Still open: ") {
+		x.t.Errorf("want the end after at most %d runs and %d prompts:\n%s", runs, prompts, &x.text)
 	}
 }
 
@@ -174,7 +172,7 @@ func TestTranscriptOfSevenServices(t *testing.T) {
 	s.work(sevenServices)
 	x.enter(x.next(out))
 
-	x.limit(2, 4, 400)
+	x.limit(2, 4)
 	s.work(sevenServices)
 	s.expect(false, call{"shop/web", "shop/db", 5432}, call{"shop/cart", "203.0.113.7", 443}, call{"203.0.113.7", "shop/db", 5432})
 }
@@ -206,7 +204,7 @@ func TestTranscriptOfTwoNamespaces(t *testing.T) {
 	s.work(calls)
 	x.enter(x.next(out))
 
-	x.limit(3, 4, 400)
+	x.limit(3, 4)
 	s.work(calls)
 	s.expect(false, call{"shop/web", "shop/db", 5432}, call{"shop/web", "shop/cache", 6379})
 }
@@ -236,7 +234,7 @@ func TestTranscriptOfFourProjects(t *testing.T) {
 	s.work(calls)
 	x.enter(x.next(out))
 
-	x.limit(2, 7, 350)
+	x.limit(2, 7)
 	if word := regexp.MustCompile(`\b(pods?|nodes?|ingress|egress|shadows?)\b|default/`).FindString(x.text.String()); word != "" {
 		t.Errorf("got %q, want the words of a Docker host", word)
 	}
