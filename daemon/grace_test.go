@@ -1,6 +1,7 @@
 package daemon
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"testing"
@@ -9,6 +10,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/files/downtime"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/nodetest/fixture"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/store"
 )
 
 func TestGraceFollowsEnforcement(t *testing.T) {
@@ -18,7 +20,6 @@ func TestGraceFollowsEnforcement(t *testing.T) {
 	rebooted := downtime.Files(filepath.Join(t.TempDir(), "api.sock"))
 	want := func(grace bool, when string) {
 		t.Helper()
-		downtime.RenewGrace(stateDir) // as the daemon does every few seconds
 		if now, later := n.files().InGrace(stateDir), rebooted.InGrace(stateDir); now != grace || later != grace {
 			t.Errorf("%s: the grace period is %t, and %t after a reboot; want %t", when, now, later, grace)
 		}
@@ -42,11 +43,23 @@ func TestGraceFollowsEnforcement(t *testing.T) {
 	d.kill()
 	want(true, "back in mode alert")
 
+	// The shutdown writes to a store that has not changed for an hour.
+	d = n.start("defaultMode: alert")
+	past := time.Now().Add(-time.Hour)
+	n.must(os.Chtimes(filepath.Join(stateDir, "grace"), past, past))
+	d.stop()
+	want(true, "the shutdown of a quiet host")
+
 	// A daemon of an earlier release writes its heartbeat and its store, and may enforce.
 	later := time.Now().Add(time.Minute)
 	n.must(os.WriteFile(string(n.files())+".heartbeat", []byte(later.Format(time.RFC3339)), 0o644))
-	n.must(os.Chtimes(filepath.Join(stateDir, downtime.StoreFile), later, later))
+	db, err := store.Open(stateDir)
+	n.must(err)
+	n.must(errors.Join(db.PutLeft(store.Shutdown{}), db.Close()))
 	if n.files().InGrace(stateDir) || rebooted.InGrace(stateDir) {
 		t.Error("the grace period outlasts a rollback")
 	}
+
+	n.start("defaultMode: enforce").stop()
+	want(false, "an enforced policy after the next upgrade")
 }

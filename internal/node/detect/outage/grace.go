@@ -21,7 +21,7 @@ type grace struct {
 }
 
 // openGrace takes over the confirmation of the previous daemon. It must precede the first write of this daemon's other
-// files, which decide what counts.
+// files, which decide what counts, and the opening of the store, which renews the confirmation.
 func (m *Monitor) openGrace() {
 	cfg := m.env.Config
 	t := &m.grace
@@ -44,11 +44,10 @@ func (m *Monitor) Publishing(next *desired.Snapshot) {
 // StateLost ends the grace period until the next start.
 func (m *Monitor) StateLost() { m.updateGrace(func(t *grace) { t.lost = true }) }
 
-// ConfirmGrace begins or renews the grace period if the daemon is ready and nothing is enforced.
+// ConfirmGrace begins the grace period if the daemon is ready and nothing is enforced. It also repeats a write that failed.
 func (m *Monitor) ConfirmGrace() {
 	ready := m.env.Health.WhyUnready() == ""
 	m.updateGrace(func(t *grace) { t.ready = t.ready || ready })
-	downtime.RenewGrace(m.env.Config.StateDir)
 }
 
 func (m *Monitor) updateGrace(edit func(*grace)) {

@@ -4,13 +4,14 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"hash/fnv"
 	"io"
 	"io/fs"
 	"os"
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/files/boltmeta"
 )
 
 // ErrDamaged indicates that the file of the store is inconsistent.
@@ -19,10 +20,8 @@ var ErrDamaged = errors.New("damaged")
 // bbolt maps its file and trusts it, so a damaged page crashes the program when it is read, or corrupts other pages on
 // a write. The file is therefore checked page by page before it is opened. These constants describe bbolt's format.
 const (
-	boltMagic   = 0xED0CDAED
 	boltHeader  = 16 // bytes before a page's elements: id, flags, count, overflow
 	boltElement = 16
-	boltMeta    = 56 // bytes of a meta page that its checksum covers
 
 	boltBranch   = 0x01
 	boltLeaf     = 0x02
@@ -30,9 +29,7 @@ const (
 
 	boltBucketElement = 0x01 // the flag of a leaf element whose value is a nested bucket
 
-	boltMinPageSize = 1 << 9
-	boltMaxPageSize = 1 << 16
-	boltMaxDepth    = 64
+	boltMaxDepth = 64
 
 	boltMetaPages = 2 // the file starts with these
 	boltMinPages  = 4 // a new file has the meta pages, a freelist and a root page
@@ -91,70 +88,25 @@ type storeCheck struct {
 	seen     []bool // by page number: the tree or the freelist refers to the page
 }
 
-// boltMetaPage has the fields of a meta page.
-type boltMetaPage struct{ pageSize, root, freelist, pages, txid uint64 }
-
 // run checks the meta page, the tree and the freelist.
 func (c *storeCheck) run() error {
-	m, err := c.meta()
+	m, err := boltmeta.Read(c.file)
 	if err != nil {
 		return err
 	}
-	c.pageSize = m.pageSize
-	c.pages = m.pages
+	c.pageSize = m.PageSize
+	c.pages = m.Pages
 	if c.pages < boltMinPages || c.pages*c.pageSize > c.size {
 		return fmt.Errorf("%d bytes, want %d pages of %d", c.size, c.pages, c.pageSize)
 	}
 	c.seen = make([]bool, c.pages)
-	if err := c.tree(m.root, 0, nil, nil); err != nil {
+	if err := c.tree(m.Root, 0, nil, nil); err != nil {
 		return err
 	}
-	if m.freelist == ^uint64(0) { // no freelist is stored
+	if m.Freelist == ^uint64(0) { // no freelist is stored
 		return nil
 	}
-	return c.freelist(m.freelist)
-}
-
-// meta returns the newer of the two meta pages that are valid. The position of the second depends on the page size,
-// which may be known only from that page itself.
-func (c *storeCheck) meta() (best boltMetaPage, err error) {
-	found := false
-	// Try offset 0 for the first meta page, and then each possible page size as the offset of the second.
-	for at := uint64(0); at <= boltMaxPageSize; at = max(2*at, boltMinPageSize) {
-		raw := make([]byte, boltHeader+boltMeta+8)
-		if _, err := c.file.ReadAt(raw, int64(at)); err != nil {
-			break
-		}
-		m, valid := parseMetaPage(raw[boltHeader:])
-		inPlace := at == 0 || at == m.pageSize
-		if !valid || !inPlace {
-			continue
-		}
-		if !found || m.txid > best.txid {
-			best = m
-			found = true
-		}
-	}
-	if !found {
-		return best, errors.New("no good meta page")
-	}
-	return best, nil
-}
-
-// parseMetaPage decodes a meta page without its header, and reports whether it is valid.
-func parseMetaPage(raw []byte) (m boltMetaPage, valid bool) {
-	m = boltMetaPage{
-		pageSize: uint64(boltOrder.Uint32(raw[8:])),
-		root:     boltOrder.Uint64(raw[16:]),
-		freelist: boltOrder.Uint64(raw[32:]),
-		pages:    boltOrder.Uint64(raw[40:]),
-		txid:     boltOrder.Uint64(raw[48:]),
-	}
-	magic := boltOrder.Uint32(raw)
-	checksum := boltOrder.Uint64(raw[boltMeta:])
-	sum := fnv.New64a()
-	sum.Write(raw[:boltMeta])
-	return m, magic == boltMagic && checksum == sum.Sum64() && m.pageSize >= boltMinPageSize
+	return c.freelist(m.Freelist)
 }
 
 // page reads a page with its overflow pages, and marks them as used.

@@ -19,7 +19,10 @@ type Recovery struct {
 
 // Recover opens s in dir. A file that is damaged or has a later schema is set aside unchanged, and policies and modes
 // are restored from their copy if there is one.
+//
+// Each commit then renews the confirmation of a grace period in dir, so the caller must have removed an outdated one.
 func Recover(s *Store, dir string, now time.Time, log *slog.Logger) (Recovery, error) {
+	s.graceDir = dir
 	err := s.open(dir)
 	damage := ""
 	if errors.Is(err, errLater) || errors.Is(err, ErrDamaged) {

@@ -65,6 +65,9 @@ var (
 type Store struct {
 	db *bbolt.DB
 
+	graceDir   string    // the state directory if a daemon has opened the store, else ""
+	renewedFor *bbolt.Tx // the last transaction that renewed the grace period; guarded by bbolt's write lock
+
 	mu     sync.Mutex
 	failed error // the error of the last write, or nil
 
@@ -117,13 +120,27 @@ func (s *Store) Close() error { return s.db.Close() }
 
 // update runs one write transaction. bbolt serializes writers.
 func (s *Store) update(what string, f func(*bbolt.Tx) error) error {
-	return s.finish(what, s.db.Update(f))
+	return s.finish(what, s.db.Update(s.renewingGrace(f)))
 }
 
 // updateShared is update for background writers: calls within shareWait share a transaction, because each one costs
 // several pages and two syncs however little it changes. f may be called more than once.
 func (s *Store) updateShared(what string, f func(*bbolt.Tx) error) error {
-	return s.finish(what, s.db.Batch(f))
+	return s.finish(what, s.db.Batch(s.renewingGrace(f)))
+}
+
+// renewingGrace extends f, so that the confirmation of a grace period covers its transaction before that is committed.
+func (s *Store) renewingGrace(f func(*bbolt.Tx) error) func(*bbolt.Tx) error {
+	return func(tx *bbolt.Tx) error {
+		if err := f(tx); err != nil {
+			return err
+		}
+		if s.graceDir != "" && s.renewedFor != tx {
+			downtime.RenewGrace(s.graceDir, uint64(tx.ID()))
+			s.renewedFor = tx
+		}
+		return nil
+	}
 }
 
 // finish records the result of a write for Healthy.

@@ -1,0 +1,7 @@
+//go:build !linux
+
+package downtime
+
+import "os"
+
+const syncData = os.O_SYNC
