@@ -5,6 +5,7 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -26,9 +27,14 @@ func configFileOf(flags *flag.FlagSet, path string) configFile {
 	return f
 }
 
-// configOf reads the configuration that a command line selects.
+// configOf reads the configuration that a command line selects. If the file was emptied, that is the one with which the
+// service runs.
 func configOf(flags *flag.FlagSet, path string) (config.Config, error) {
-	cfg, _, err := configFileOf(flags, path).load()
+	f := configFileOf(flags, path)
+	cfg, text, err := f.load()
+	if err == nil && f.wasEmptied(text) {
+		return config.Load(f.lastValid())
+	}
 	return cfg, err
 }
 
@@ -57,6 +63,27 @@ func (f configFile) lastValid() string {
 	return filepath.Join(dir, "last-valid-"+filepath.Base(f.path))
 }
 
+// emptyAdvice follows a message about an empty file.
+const emptyAdvice = "restore its settings, or write {} into it to select the defaults"
+
+// warnIfEmpty warns of a file without settings. It does not look for the last valid one, because the caller may lack the
+// permissions and the environment of the service.
+func warnIfEmpty(path string, w io.Writer) {
+	if text, err := config.Read(path); err == nil && config.IsEmpty(text) {
+		fmt.Fprintf(w, "warning: %s is empty, so a service that had settings keeps them; %s\n", path, emptyAdvice)
+	}
+}
+
+// wasEmptied reports whether the file is empty, but the last valid one was not. A full disk or a failed template has that
+// result, and the defaults would end enforcement.
+func (f configFile) wasEmptied(text []byte) bool {
+	if text == nil || !config.IsEmpty(text) { // without a text, the optional file does not exist
+		return false
+	}
+	last, err := config.Read(f.lastValid())
+	return err == nil && !config.IsEmpty(last)
+}
+
 // startConfig is the configuration with which a daemon starts.
 type startConfig struct {
 	config.Config
@@ -71,6 +98,9 @@ func (f configFile) loadForStart() (startConfig, error) {
 	cfg, text, err := f.load()
 	if err == nil {
 		err = checkGroups(f.path, &cfg)
+	}
+	if err == nil && f.wasEmptied(text) {
+		err = fmt.Errorf("%s: the file is empty; %s", f.path, emptyAdvice)
 	}
 	copyPath := f.lastValid()
 	if err == nil || copyPath == "" {

@@ -1,7 +1,10 @@
 package daemon
 
 import (
+	"errors"
+	"flag"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"slices"
@@ -10,6 +13,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/nodetest/fixture"
+	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
 func TestServiceStartsWithLastValidConfig(t *testing.T) {
@@ -46,6 +50,60 @@ func TestServiceStartsWithLastValidConfig(t *testing.T) {
 	}
 	if info, err := os.Stat(filepath.Join(n.dir, "last-valid-bulkheadd.yaml")); err != nil || info.Mode().Perm() != 0o600 {
 		t.Errorf("the copy: %v, %v; want one that only its owner can read", info, err)
+	}
+}
+
+func TestEmptyConfigKeepsLastValid(t *testing.T) {
+	const enforce = "defaultMode: enforce\n"
+	for _, tt := range []struct {
+		last, text string
+		keeps      bool
+	}{
+		{enforce, "", true},
+		{enforce, " \n\r\n", true},
+		{enforce, "# defaultMode: enforce\n", true},
+		{enforce, "\ufeff", true},
+		{enforce, "---\n...\n", true},
+		{enforce, "null\n", true},
+		{enforce, "{}\n", false},
+		{"", "", false},
+		{"# nothing yet\n", "\n", false},
+	} {
+		dir := t.TempDir()
+		t.Setenv("STATE_DIRECTORY", dir)
+		f := configFile{path: filepath.Join(dir, "a.yaml")}
+		err := errors.Join(os.WriteFile(f.path, []byte(tt.text), 0o600), os.WriteFile(f.lastValid(), []byte(tt.last), 0o600))
+		started, startErr := f.loadForStart()
+		other, otherErr := configOf(new(flag.FlagSet), f.path)
+		if err := errors.Join(err, startErr, otherErr, started.keep()); err != nil {
+			t.Fatalf("%q after %q: %v", tt.text, tt.last, err)
+		}
+
+		wantMode, wantCopy := policy.Learn, tt.text
+		if tt.keeps {
+			wantMode, wantCopy = policy.Enforce, tt.last
+		}
+		if started.DefaultMode != wantMode || other.DefaultMode != wantMode || (started.invalid != nil) != tt.keeps {
+			t.Errorf("%q after %q: the daemon has the mode %v and reports %v, and its subcommands have %v; want %v",
+				tt.text, tt.last, started.DefaultMode, started.invalid, other.DefaultMode, wantMode)
+		}
+		if kept, err := os.ReadFile(f.lastValid()); err != nil || string(kept) != wantCopy {
+			t.Errorf("%q after %q: the copy is %q, %v; want %q", tt.text, tt.last, kept, err, wantCopy)
+		}
+	}
+}
+
+func TestCheckConfigWarnsOfEmptyFile(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "a.yaml")
+	for text, want := range map[string]bool{"": true, "# a comment": true, "{}": false} {
+		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		var stderr strings.Builder
+		code := Main([]string{"--check-config", "--config", path}, io.Discard, &stderr)
+		if code != 0 || strings.Contains(stderr.String(), "is empty") != want {
+			t.Errorf("%q: exit code %d, and %q; want 0, and a warning: %t", text, code, &stderr, want)
+		}
 	}
 }
 

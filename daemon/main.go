@@ -70,7 +70,7 @@ func Main(args []string, stdout, stderr io.Writer) int {
 	var cfg startConfig
 	var err error
 	if *check {
-		cfg.Config, err = configOf(flags, *file)
+		cfg.Config, _, err = configFileOf(flags, *file).load()
 	} else {
 		cfg, err = configFileOf(flags, *file).loadForStart()
 	}
@@ -84,6 +84,7 @@ func Main(args []string, stdout, stderr io.Writer) int {
 	}
 	if *check {
 		fmt.Fprintln(stdout, "configuration is valid")
+		warnIfEmpty(*file, stderr)
 		warnOfNodeCalls(&cfg.Config, stderr)
 		return 0
 	}

@@ -201,6 +201,12 @@ func Parse(name string, data []byte) (Config, error) {
 	return c, c.check(name)
 }
 
+// IsEmpty reports whether the text of a configuration has nothing but white space, comments and empty documents.
+func IsEmpty(data []byte) bool {
+	root, err := singleDocument("", data)
+	return err == nil && root == nil
+}
+
 func hasKey(mapping *yaml.Node, key string) bool {
 	for i := 0; i < len(mapping.Content); i += 2 {
 		if mapping.Content[i].Value == key {
