@@ -72,6 +72,7 @@ type API struct {
 	localPods    map[string]string       // UIDs of the pods of this node, by namespace/name
 	objects      map[string]*knownObject // all but pods and policies, by objectKey
 	policies     map[string]*live.Object // changed policies and Namespaces that are not active yet, by objectKey; nil: deleted
+	commits      commits                 // decides which of them wait
 	cancelSettle func()                  // ends the wait for workloads; nil if there is none
 	applying     bool                    // routinePolicies is applying a batch
 	refused      map[string]*live.Object // policies whose name another source uses
@@ -91,7 +92,7 @@ type API struct {
 	updated  chan struct{}     // closed and replaced at every change
 	lag      time.Duration     // the time from receiving the latest policy until it was active
 
-	changed   chan struct{} // size 1: policies is not empty
+	changed   chan struct{} // size 1: policies has new entries
 	batchFull chan struct{} // size 1: unstored has apiStoreBatch objects
 
 	nodesChanged chan struct{} // size 1; see NodesChanged
@@ -120,6 +121,7 @@ func NewAPI(e env.Env, desired *desired.State, dp *dataplane.Manager, inventory 
 		localPods:    map[string]string{},
 		objects:      map[string]*knownObject{},
 		policies:     map[string]*live.Object{},
+		commits:      newCommits(),
 		refused:      map[string]*live.Object{},
 		problems:     map[string]string{},
 		verdicts:     map[string]verdict{},

@@ -1,12 +1,10 @@
 package kubesync
 
 import (
-	"context"
-	"maps"
-	"slices"
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/store"
+	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/policytext"
 	"github.com/bulkhead-firewall/bulkhead/kube/live"
 	"github.com/bulkhead-firewall/bulkhead/policy"
@@ -23,37 +21,83 @@ const (
 	maxCommitWait = 10 * time.Second
 )
 
-// awaitCommit waits for the rest of a commit if a controller has taken something from a policy. A deletion, or a write of
-// anyone else, ends the wait.
-func (k *API) awaitCommit(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, maxCommitWait)
-	defer cancel()
-	for waits := false; ; {
-		list := k.queuedByControllers()
-		waits = waits || slices.ContainsFunc(list, k.losesPart)
-		if hasMore := len(k.changed) > 0; len(list) == 0 || !waits && !hasMore {
-			return
-		}
+// commits decides which queued objects wait for the rest of a commit. Each source has its own wait, which begins when it
+// takes something from a policy. The writes of others neither end nor extend it, and do not wait for it.
+type commits struct {
+	sources map[string]string    // the controller that last wrote each policy and Namespace, by objectKey
+	began   map[string]time.Time // when the wait of a source began
+	ended   map[string]bool      // the sources whose queued objects must wait no longer
+}
 
-		select {
-		case <-k.changed:
-		case <-time.After(commitPause):
-			return
-		case <-ctx.Done():
-			return
-		}
+func newCommits() commits {
+	return commits{sources: map[string]string{}, began: map[string]time.Time{}, ended: map[string]bool{}}
+}
+
+// note records an object that enters the queue, where it may replace another. A nil object is a deletion.
+func (c *commits) note(key string, o, replaced *live.Object) {
+	// A deletion or an edit must not become active before the writes that preceded it in the commit.
+	if o == nil {
+		c.ended[c.sources[key]] = true
+		delete(c.sources, key)
+		return
+	}
+	if replaced != nil && replaced.Source != o.Source {
+		c.ended[replaced.Source] = true
+	}
+
+	if o.Source != "" {
+		c.sources[key] = o.Source
+	}
+	if o.Seen.IsZero() { // a list does not tell when it was written
+		c.ended[o.Source] = true
 	}
 }
 
-// queuedByControllers returns the queued objects, or nil unless controllers have just written all of them.
-func (k *API) queuedByControllers() []*live.Object {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	list := slices.Collect(maps.Values(k.policies))
-	if slices.ContainsFunc(list, func(o *live.Object) bool { return o == nil || o.Source == "" || o.Seen.IsZero() }) {
-		return nil
+// batch is the part of the queue that becomes active as one change.
+type batch struct {
+	objects map[string]*live.Object
+	waited  bool      // it ends the wait of a source
+	next    time.Time // when more of the queue is due; zero if nothing remains
+}
+
+// take removes the objects that are due from a queue.
+func (c *commits) take(queue map[string]*live.Object, now time.Time, losesPart func(*live.Object) bool) batch {
+	lastWrite := map[string]time.Time{}
+	began := map[string]time.Time{}
+	for _, o := range queue {
+		if o == nil || o.Source == "" || c.ended[o.Source] {
+			continue
+		}
+		lastWrite[o.Source] = ordered.Later(lastWrite[o.Source], o.Seen)
+		if since, waits := c.began[o.Source]; waits {
+			began[o.Source] = since
+		} else if began[o.Source].IsZero() && losesPart(o) {
+			began[o.Source] = now
+		}
 	}
-	return list
+
+	b := batch{objects: map[string]*live.Object{}}
+	for source, since := range began {
+		left := min(commitPause-now.Sub(lastWrite[source]), maxCommitWait-now.Sub(since))
+		if left <= 0 {
+			delete(began, source)
+		} else if due := now.Add(left); b.next.IsZero() || due.Before(b.next) {
+			b.next = due
+		}
+	}
+
+	for key, o := range queue {
+		if o == nil || began[o.Source].IsZero() {
+			b.objects[key] = o
+			delete(queue, key)
+		}
+	}
+	for source := range c.began {
+		b.waited = b.waited || began[source].IsZero()
+	}
+	c.began = began
+	clear(c.ended)
+	return b
 }
 
 // losesPart reports whether an object changes an active policy by more than further rules or a stricter mode.

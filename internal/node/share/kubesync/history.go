@@ -65,12 +65,17 @@ func (k *API) OnChange(f func(*desired.Plan, api.RecordedChange)) {
 	}
 }
 
-// managersOf names the field managers or GitOps sources that have just written some objects. A write that only removes
-// fields leaves no entry, so an older entry is not its author.
+// isJustWritten reports whether Manager and Managed describe the write that a watch has delivered. A write that only
+// removes fields leaves no entry, so an older entry is not its own. The time in the queue does not count.
+func isJustWritten(o *live.Object) bool {
+	return o != nil && o.Seen.Sub(o.Managed).Abs() < recentWrite
+}
+
+// managersOf names the field managers or GitOps sources that have just written some objects.
 func managersOf(keys map[string]bool, objects map[string]*live.Object) string {
 	var names []string
 	for key := range keys {
-		if o := objects[key]; o != nil && o.Manager != "" && o.Seen.Sub(o.Managed).Abs() < recentWrite {
+		if o := objects[key]; isJustWritten(o) && o.Manager != "" {
 			names = append(names, cmp.Or(o.Source, o.Manager))
 		}
 	}
@@ -82,7 +87,7 @@ func managersOf(keys map[string]bool, objects map[string]*live.Object) string {
 func writtenAt(keys map[string]bool, objects map[string]*live.Object, now time.Time) time.Time {
 	var first time.Time
 	for key := range keys {
-		if o := objects[key]; o != nil && now.Sub(o.Managed).Abs() < recentWrite && (first.IsZero() || o.Managed.Before(first)) {
+		if o := objects[key]; isJustWritten(o) && (first.IsZero() || o.Managed.Before(first)) {
 			first = o.Managed
 		}
 	}
@@ -136,6 +141,13 @@ func (h *history) record(p *desired.Plan, objects map[string]*live.Object, now t
 		h.edited[key] = true
 	}
 	h.trim()
+}
+
+// endChange makes the next edit begin a change. A commit that has waited is no part of what others wrote meanwhile.
+func (h *history) endChange() {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.last = time.Time{}
 }
 
 // nextNumber returns the number of a new change: its Unix time, unless that does not exceed the previous number.

@@ -1,6 +1,7 @@
 package kubesync
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -39,11 +40,14 @@ func (k *API) queue(changed map[string]*live.Object) {
 func (k *API) enqueue(changed map[string]*live.Object) {
 	k.followQuarantines(changed)
 	k.mu.Lock()
-	maps.Copy(k.policies, changed)
+	defer k.mu.Unlock()
+	for key, o := range changed {
+		k.commits.note(key, o, k.policies[key])
+		k.policies[key] = o
+	}
 	if k.cancelSettle != nil {
 		k.cancelSettle()
 	}
-	k.mu.Unlock()
 	routine.Wake(k.changed)
 }
 
@@ -51,6 +55,7 @@ func (k *API) enqueue(changed map[string]*live.Object) {
 func (k *API) routinePolicies(ctx context.Context) {
 	retry := time.NewTicker(refusedEvery)
 	defer retry.Stop()
+	var due <-chan time.Time // nil unless the commit of a controller waits
 	for {
 		select {
 		case <-ctx.Done():
@@ -64,19 +69,39 @@ func (k *API) routinePolicies(ctx context.Context) {
 			}
 			k.queue(refused)
 		case <-k.changed:
-			k.awaitCommit(ctx)
+		case <-due:
 		}
-		k.applyQueued(ctx)
+
+		due = nil
+		if next := k.applyQueued(ctx); !next.IsZero() {
+			due = time.After(time.Until(next))
+		}
 	}
 }
 
-// applyQueued applies all queued policies and Namespaces as one change.
-func (k *API) applyQueued(ctx context.Context) {
+// takeBatch removes the policies and Namespaces that are due from the queue.
+func (k *API) takeBatch() batch {
 	k.mu.Lock()
-	list := k.policies
-	k.policies = map[string]*live.Object{}
-	k.applying = true
-	k.mu.Unlock()
+	defer k.mu.Unlock()
+	select {
+	case <-k.changed: // this batch covers it
+	default:
+	}
+	b := k.commits.take(k.policies, time.Now(), k.losesPart)
+	k.applying = len(b.objects) > 0
+	return b
+}
+
+// applyQueued applies the queued policies and Namespaces that are due as one change. It returns when more are due, or zero.
+func (k *API) applyQueued(ctx context.Context) (next time.Time) {
+	b := k.takeBatch()
+	list := b.objects
+	if len(list) == 0 && !b.next.IsZero() {
+		return b.next
+	}
+	if b.waited {
+		k.history.endChange()
+	}
 	p, err := k.desired.Mirror(func(p *desired.Plan) { k.plan(p, list) })
 	if p != nil {
 		k.history.record(p, list, k.now())
@@ -86,18 +111,19 @@ func (k *API) applyQueued(ctx context.Context) {
 	k.notifyLocked()
 	k.mu.Unlock()
 	if p != nil {
-		k.settle(ctx, p, list)
+		k.settle(ctx, p, b)
 	}
 	k.health.WarnIf("kubernetes policies", err != nil, "policies of the Kubernetes API are not active: %v", err)
+	return b.next
 }
 
-// settle synchronizes the workloads and measures the delay. A new change ends the wait.
-func (k *API) settle(ctx context.Context, p *desired.Plan, list map[string]*live.Object) {
-	ctx, cancel := context.WithTimeout(ctx, apiSettle)
+// settle synchronizes the workloads and measures the delay. The next change ends the wait.
+func (k *API) settle(ctx context.Context, p *desired.Plan, b batch) {
+	ctx, cancel := context.WithDeadline(ctx, cmp.Or(b.next, time.Now().Add(apiSettle)))
 	defer cancel()
 	k.mu.Lock()
 	k.cancelSettle = cancel
-	if len(k.policies) > 0 { // a new change has already arrived
+	if len(k.changed) > 0 { // a new change has already arrived
 		cancel()
 	}
 	k.mu.Unlock()
@@ -110,7 +136,7 @@ func (k *API) settle(ctx context.Context, p *desired.Plan, list map[string]*live
 		return
 	}
 	var lags []time.Duration
-	for _, o := range list {
+	for _, o := range b.objects {
 		if o != nil && !o.Seen.IsZero() {
 			k.lag = time.Since(o.Seen)
 			lags = append(lags, k.lag)

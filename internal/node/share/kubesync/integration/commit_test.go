@@ -59,8 +59,16 @@ func TestSplitOfAControllerAppliesAsAWhole(t *testing.T) {
 			if got := active(); got != "a:3" && time.Since(begin) < commitPause {
 				t.Errorf("got the rules %s between the writes, want a:3", got)
 			}
+
+			// A user's policy does not end the wait.
+			server.Apply(t, syncedPolicy("kubectl", "u", 90))
+			wait.Until(t, "the user's policy", func() (any, bool) { got := active(); return got, strings.Contains(got, "u:1") })
+			if got := active(); got != "a:3 u:1" && time.Since(begin) < commitPause {
+				t.Errorf("got the rules %s after a user's write, want a:3 u:1", got)
+			}
+
 			server.Apply(t, syncedPolicy(manager, "b", 82))
-			await("a:2 b:1")
+			await("a:2 b:1 u:1")
 		})
 	}
 }
