@@ -1,2 +1,2 @@
-// These tests replace whole nodes, which share a clock that the test sets. They do not run under the race detector.
+// These tests replace whole nodes, which share a clock that the test sets.
 package ledger_test
