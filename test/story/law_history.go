@@ -77,10 +77,15 @@ func (t toAllNodes) RoundTrip(r *http.Request) (*http.Response, error) {
 	return t.RoundTripper.RoundTrip(r)
 }
 
-// hasGap reports whether one of some hosts says that its history of a period is incomplete.
-func (r records) hasGap(during period, nodes ...string) bool {
+// hasGap reports whether one of some hosts says that its history of a period is incomplete. A gap that merges those of
+// removed nodes has only one of their names, and counts for the hosts that were removed in that period or later.
+func (p *player) hasGap(r records, during period, nodes ...string) bool {
+	wasRemoved := slices.ContainsFunc(p.past, func(t *pastTurn) bool {
+		return t.verb == "replace-node" && slices.Contains(nodes, t.stopped) && t.Last.After(during.Time)
+	})
 	return slices.ContainsFunc(r.Gaps, func(g gap) bool {
-		return (slices.Contains(nodes, g.Node) || g.OtherNodes > 0) && g.overlaps(during)
+		isTheirs := slices.Contains(nodes, g.Node) || g.OtherNodes > 0 && wasRemoved
+		return isTheirs && g.overlaps(during)
 	})
 }
 
@@ -176,7 +181,7 @@ func (k *checker) firstUnrecorded(r records) (*pastTurn, call) {
 				hasNames := cmp.Or(t.names[x.client], row.Client) == row.Client && cmp.Or(t.names[x.server], row.Server) == row.Server
 				return t.callOf(row) == x && (row.Verdict != "deny") == passed && hasNames && (row.Estimated || row.Time.Before(t.Last.Add(longWait)))
 			}
-			if !slices.ContainsFunc(r.Calls, isRow) && !r.hasGap(t.period, t.nodes[x.client], t.nodes[x.server]) {
+			if !slices.ContainsFunc(r.Calls, isRow) && !k.hasGap(r, t.period, t.nodes[x.client], t.nodes[x.server]) {
 				return t, x
 			}
 		}
@@ -261,7 +266,7 @@ func (k *checker) changesAreRecorded(r records) {
 				hasNumber := k.kubernetes || h != c.host || len(c.changes()) == 0 || slices.Contains(c.changes(), row.Number)
 				return row.Node == h.name() && hasNumber && t.overlaps(period{row.Time, row.Time})
 			}
-			k.require(t.turn, "has-change", slices.ContainsFunc(r.Changes, isRow) || r.hasGap(t.period, h.name()),
+			k.require(t.turn, "has-change", slices.ContainsFunc(r.Changes, isRow) || k.hasGap(r, t.period, h.name()),
 				"%s has no change %v during %v; the history has %v, and the gaps %v", h.name(), c.changes(), t.period, r.Changes, r.Gaps)
 		}
 	}

@@ -12,8 +12,28 @@ import (
 type decisions map[string]decision
 
 type decision struct {
-	essence string // the same for equal decisions
-	output  string
+	essence string   // the same for equal decisions
+	gaps    []string // the reasons that its JSON gives for being incomplete
+}
+
+// follows reports whether a decision equals an earlier one, or states as a new gap that it lacks what a node has observed.
+func (d decision) follows(earlier decision, node string) bool {
+	isAboutNode := func(gap string) bool { return mentions(gap, node) && !slices.Contains(earlier.gaps, gap) }
+	return d.essence == earlier.essence || slices.ContainsFunc(d.gaps, isAboutNode)
+}
+
+// statedGaps returns the reasons of the blockers that have the risk "incomplete".
+func statedGaps(c *command) (reasons []string) {
+	for _, s := range c.listed() {
+		for _, raw := range slices.Concat(s.Blockers, s.Narrowing) {
+			var blocker struct{ Risk, Reason string }
+			must(json.Unmarshal(raw, &blocker))
+			if blocker.Risk == "incomplete" {
+				reasons = append(reasons, blocker.Reason)
+			}
+		}
+	}
+	return reasons
 }
 
 // acrossReplacement changes the nodes, and checks law 13. It is not checked in every turn, because it needs commands
@@ -36,8 +56,7 @@ func (p *player) acrossReplacement(verb, node string, happen func(t *turn)) {
 	poll(patience/2, func() bool { // the other nodes take over its state when they notice
 		after = p.decisions()
 		differing = filter(slices.Sorted(maps.Keys(before)), func(command string) bool {
-			namesNode := node != "" && command != "alerts" && mentions(after[command].output, node)
-			return after[command].essence != before[command].essence && !namesNode
+			return !after[command].follows(before[command], node)
 		})
 		return len(differing) == 0
 	})
@@ -55,7 +74,7 @@ func (p *player) decisions() decisions {
 	out := decisions{}
 	run := func(name string, essence func(*command) string, words ...string) {
 		c := p.execute(words...)
-		out[name] = decision{essence(c), c.stdout + c.stderr}
+		out[name] = decision{essence(c), statedGaps(c)}
 	}
 
 	protect := []string{"protect", "--dry-run", "--accept", risks, "-n", projects[0]}
