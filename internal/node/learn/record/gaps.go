@@ -16,6 +16,8 @@ const (
 	maxGaps = 512
 	// minClockStep is the smallest step of the clock that is a gap.
 	minClockStep = 2 * time.Second
+	// sameGap is the distance within which similar gaps are joined.
+	sameGap = time.Minute
 )
 
 // gapOf limits a gap to a workload, if that is not nil.
@@ -42,7 +44,7 @@ func (r *Recorder) addGapLocked(g api.Gap) {
 	}
 
 	for i, old := range slices.Backward(r.gaps) {
-		near := g.Affects != "" && g.Time.Sub(old.Last) < time.Minute && old.Time.Sub(g.Last) < time.Minute
+		near := g.Affects != "" && g.Time.Sub(old.Last) < sameGap && old.Time.Sub(g.Last) < sameGap
 		if history.CompareGaps(old, g) == 0 && (near || full) {
 			r.gaps[i] = history.JoinGaps(old, g)
 			return
