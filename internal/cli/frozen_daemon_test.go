@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
+	_ "github.com/bulkhead-firewall/bulkhead/internal/testkit/bubbles"
 )
 
 // slowDaemon never answers, except for the trivial request if it is only busy.

@@ -12,6 +12,7 @@ import (
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	_ "github.com/bulkhead-firewall/bulkhead/internal/testkit/bubbles"
 	"github.com/bulkhead-firewall/bulkhead/kube/live/livetest"
 )
 

@@ -1,7 +1,11 @@
 package structure
 
 import (
+	"os"
 	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -37,6 +41,46 @@ func TestEachPackageHasOneTarget(t *testing.T) {
 		}
 	}
 }
+
+// TestBubblesAreSafe verifies that each package that uses synctest under the race detector imports the package that keeps
+// the detector from crashing.
+func TestBubblesAreSafe(t *testing.T) {
+	const helper = module + "/internal/testkit/bubbles"
+	const format = `{{.ImportPath}} {{join .Imports " "}} {{join .TestImports " "}} {{join .XTestImports " "}}`
+	users := 0
+	for _, line := range lines(t, "go", "list", "-tags", "race", "-f", format, "./...") {
+		paths := strings.Fields(line)
+		if !slices.Contains(paths, "testing/synctest") {
+			continue
+		}
+		users++
+		if !slices.Contains(paths, helper) {
+			t.Errorf("%s uses testing/synctest; add the import _ %q to one of its tests", paths[0], helper)
+		}
+	}
+	if users == 0 {
+		t.Error("found no package that uses testing/synctest")
+	}
+}
+
+// TestRaceDetectorHasTests verifies that no package of `make race` hides all of its tests from the detector.
+func TestRaceDetectorHasTests(t *testing.T) {
+	const format = `{{.Dir}}{{range .TestGoFiles}}	{{.}}{{end}}{{range .XTestGoFiles}}	{{.}}{{end}}`
+	args := append([]string{"list", "-e", "-tags", "race", "-f", format}, lines(t, "scripts/packages.sh", "race")...)
+	for _, line := range lines(t, "go", args...) {
+		fields := strings.Split(line, "\t")
+		dir, files := fields[0], fields[1:]
+		hasTest := func(name string) bool {
+			text, err := os.ReadFile(filepath.Join(dir, name))
+			return err == nil && testFunction.Match(text)
+		}
+		if !slices.ContainsFunc(files, hasTest) {
+			t.Errorf("%s has no test that runs under the race detector; move a small one out of the files with //go:build !race", dir)
+		}
+	}
+}
+
+var testFunction = regexp.MustCompile(`(?m)^func (Test|Fuzz)\w*\(\w+ \*testing\.[TF]\)`)
 
 // lines returns the output of a command.
 func lines(t *testing.T, name string, args ...string) []string {

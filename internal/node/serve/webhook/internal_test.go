@@ -10,6 +10,7 @@ import (
 	admissionv1 "k8s.io/api/admission/v1"
 
 	"github.com/bulkhead-firewall/bulkhead/internal/model/impact"
+	_ "github.com/bulkhead-firewall/bulkhead/internal/testkit/bubbles"
 )
 
 func TestBusyWorkersDoNotDelayTheResponse(t *testing.T) {

@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
+	_ "github.com/bulkhead-firewall/bulkhead/internal/testkit/bubbles"
 	"github.com/bulkhead-firewall/bulkhead/runtimes"
 )
 
