@@ -18,7 +18,7 @@ import (
 // The daemon confirms the grace period in two files. The one beside its socket decides if a daemon has run since the boot, and the
 // one in its state directory otherwise. Daemons of earlier releases may enforce without removing them, so the second names
 // the last transaction of the store that it covers. The store renews it before each commit, so that it also holds after a crash
-// or a power failure, and a commit of an earlier release outdates it. Any doubt ends the grace period.
+// or a power failure, and the commits of an earlier release outdate it. Any doubt ends the grace period.
 
 const (
 	// DefaultStateDir is the daemon's state directory unless it is configured.
