@@ -28,7 +28,7 @@ var laws = []law{
 	{"during a step, a call whose verdict stays never gets the other one, a revoked connection ends, and no alert blames a container", (*checker).hasNoThirdState},
 	{"every call and change is in the history as it happened, or in a stated gap", (*checker).historyIsTrue},
 	{"after a node is added or replaced, every command decides as before, or states a gap of that node", func(*checker, *turn) {}}, // see law_nodes.go
-	{"a quarantine opens nothing", func(*checker, *turn) {}},                                                             // see quarantine.go
+	{"a quarantine opens nothing", func(*checker, *turn) {}},                                                                       // see quarantine.go
 }
 
 // undoRestores is law 3.
