@@ -58,6 +58,8 @@ var commands = []*action{
 		}
 		return []string{g.command("", "mode %s %s", g.spell(g.anyService().id, ""), mode)}
 	}},
+	// Give a namespace a lower mode, and then the mode default. It does nothing outside Kubernetes.
+	{name: "maintenance", args: "PROJECT learn|alert", take: (*player).maintain},
 	// Set a mode under the emergency switch, lift the switch, and undo the mode. It does nothing in Kubernetes.
 	{name: "regret-mode", args: "SERVICE learn|alert|enforce", weight: 1, take: (*player).regretMode, draw: func(g *generator) []string {
 		return g.only(!g.kubernetes, "regret-mode "+g.service().id+" "+g.pick("learn", "alert", "enforce"))

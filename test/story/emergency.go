@@ -62,6 +62,23 @@ func (k *checker) liftListsBreaks(on, off *turn, preview *command) {
 	}
 }
 
+// maintain lowers the mode of a namespace for a while, as for a maintenance window.
+func (p *player) maintain(args []string) {
+	if !p.kubernetes || p.team { // on a host, default removes the modes of the services
+		return
+	}
+	set := func(mode string) *turn { return p.run([]string{"mode", "-n", args[0], mode}, false) }
+
+	start := set("default") // the namespace has no label afterwards, so it must have none before
+	set(args[1])
+	end := set("default")
+
+	p.checkLaw(3, func(k *checker) {
+		calls, modes := start.after.changed(end.after), start.after.changedModes(end.after)
+		k.require(end, "default-restores", len(calls)+len(modes) == 0, "%v and the modes of %v are not as before the lower mode", calls, modes)
+	})
+}
+
 // regretMode sets a mode while the emergency switch is on, lifts the switch, and then undoes the mode.
 func (p *player) regretMode(args []string) {
 	if p.kubernetes || p.partitioned { // in Kubernetes, the two changes have numbers of different kinds

@@ -192,7 +192,7 @@ func (b *Cluster) edits(ctx context.Context, p *plan) ([]edit, error) {
 	for _, live := range p.deletes {
 		edits = append(edits, edit{live, nil})
 	}
-	namespaces, err := b.namespaceEdits(ctx, p.labels)
+	namespaces, err := b.namespaceEdits(ctx, p.labels, p.replaced)
 	for _, e := range namespaces {
 		if beginsToEnforce(e) {
 			edits = append(edits, e)

@@ -44,7 +44,7 @@ func (b *Cluster) Export(ctx context.Context) (*Export, error) {
 	p := &plan{labels: labels}
 	b.planLimits(ctx, p)
 	e.labels = p.labels
-	e.namespaces, err = b.namespaceEdits(ctx, e.labels)
+	e.namespaces, err = b.namespaceEdits(ctx, e.labels, nil)
 	return e, err
 }
 

@@ -151,7 +151,7 @@ func (b *Cluster) IsManaged(ctx context.Context, name api.PolicyName) bool {
 
 // ManagerOf returns the tool that would revert a new mode of a Namespace, or "". Errors are left to that edit.
 func (b *Cluster) ManagerOf(ctx context.Context, label api.ModeLabel) string {
-	edits, err := b.namespaceEdits(ctx, []api.ModeLabel{label})
+	edits, err := b.namespaceEdits(ctx, []api.ModeLabel{label}, nil)
 	if err != nil || len(labelChanges(edits[0])) == 0 {
 		return ""
 	}

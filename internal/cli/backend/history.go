@@ -121,7 +121,11 @@ func (b *Cluster) planRollback(ctx context.Context, r api.ApplyRequest) (*plan, 
 		past.Warnings = append(past.Warnings, fmt.Sprintf(
 			"the nodes store the later generation %d, which stays; see: kubectl bulkhead policy history", newest[0].Number))
 	}
-	return b.planPast(ctx, objects, past)
+	p, err := b.planPast(ctx, objects, past)
+	if err != nil {
+		return nil, err
+	}
+	return p, b.revertReplaced(ctx, p, h.replacedBy(past.Numbers, b.options.Scope()))
 }
 
 // newestGeneration returns the daemon's newest generation as a list of one. The list is empty if there is no generation,

@@ -48,7 +48,7 @@ func configMaps(namespace string) string { return "/api/v1/namespaces/" + namesp
 // and an administrator may run the undo, so such an entry must stay within what the team can change itself.
 func mayHold(namespace string, e history.Entry) bool {
 	outside := func(p api.PolicyText) bool { return p.Namespace != namespace || !kinds[p.Kind].namespaced }
-	onlyPolicies := len(e.Modes)+len(e.Overrides)+len(e.Generations) == 0
+	onlyPolicies := len(e.Modes)+len(e.Overrides)+len(e.Replaced)+len(e.Generations) == 0
 	return namespace == centralJournal || (onlyPolicies && !slices.ContainsFunc(slices.Concat(e.Policies, e.Steps), outside))
 }
 

@@ -85,12 +85,15 @@ func isLiveLimit(e edit) bool {
 	})
 }
 
-// limitSuffices reports whether a controller owns the label of a namespace, and changing only the limit has the wanted
-// effect: it stops the blocking, or restores the declared modes.
+// limitSuffices reports whether a controller owns the label of a namespace, and changing only the limit and the modes of
+// its services has the wanted effect: it stops the blocking, or restores the modes from before.
 func (b *Cluster) limitSuffices(ctx context.Context, label, limit api.ModeLabel) bool {
-	edits, err := b.namespaceEdits(ctx, []api.ModeLabel{label, limit})
-	if err != nil || !changesLimit(edits[0]) || managedBy(edits[0]) == "" {
+	edits, err := b.namespaceEdits(ctx, []api.ModeLabel{label, limit}, nil)
+	if err != nil || managedBy(edits[0]) == "" {
 		return false // the edit itself reports an error
+	}
+	if !changesLimit(edits[0]) {
+		return label.Mode == "" && len(edits[0].before.replacedModes()) > 0
 	}
 	declared := api.ModeLabel{Mode: edits[0].before.Labels[kube.ModeLabel]}
 	return label.Mode == "" || limit.Mode != "" && stopsBlocking(declared)

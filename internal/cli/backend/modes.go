@@ -120,17 +120,20 @@ func (b *Cluster) planAllModes(ctx context.Context, p *plan, mode string) error 
 		for service := range kube.ModeLabels(nil, ns.Annotations) {
 			p.labels = append(p.labels, api.ModeLabel{Namespace: ns.Name, Service: service})
 		}
+		for service := range ns.replacedModes() {
+			p.replaced = append(p.replaced, api.ModeLabel{Namespace: ns.Name, Service: service})
+		}
 	}
 	p.warnings = append(p.warnings,
 		"kube-system and namespaces without services are not labeled; new namespaces use the chart's config.defaultMode")
 	return err
 }
 
-// namespaceEdits returns the edits that set labels and annotations.
-func (b *Cluster) namespaceEdits(ctx context.Context, labels []api.ModeLabel) ([]edit, error) {
+// namespaceEdits returns the edits that set labels and annotations, and then the records of replaced modes.
+func (b *Cluster) namespaceEdits(ctx context.Context, labels, replaced []api.ModeLabel) ([]edit, error) {
 	var edits []edit
 	wanted := map[string]*object{}
-	for _, l := range labels {
+	for _, l := range slices.Concat(labels, replaced) {
 		if len(validation.IsDNS1123Label(l.Namespace)) > 0 {
 			return nil, api.Errorf(api.BadRequest, "%q is not the name of a namespace", l.Namespace)
 		}
@@ -142,7 +145,13 @@ func (b *Cluster) namespaceEdits(ctx context.Context, labels []api.ModeLabel) ([
 			wanted[l.Namespace] = live.clone()
 			edits = append(edits, edit{&live, wanted[l.Namespace]})
 		}
+	}
+
+	for _, l := range labels {
 		wanted[l.Namespace].setMode(l.Service, l.Mode)
+	}
+	for _, l := range replaced {
+		wanted[l.Namespace].setReplaced(l.Service, l.Mode)
 	}
 	return edits, nil
 }
@@ -156,6 +165,7 @@ func (o *object) setMode(service, mode string) {
 	if service != "" {
 		values = o.Annotations
 		key = kube.ModeAnnotationPrefix + service
+		o.setReplaced(service, "") // an earlier mode must not return over this one
 	}
 	if service == kube.ModeLimit {
 		key = kube.ModeLimitAnnotation
@@ -172,8 +182,11 @@ type labelChange struct{ before, after string }
 
 // labelChanges returns the modes that the edit of a Namespace changes, by service.
 func labelChanges(e edit) map[string]labelChange {
-	before := kube.ModeLabels(e.before.Labels, e.before.Annotations)
-	after := kube.ModeLabels(e.after.Labels, e.after.Annotations)
+	return changedValues(kube.ModeLabels(e.before.Labels, e.before.Annotations), kube.ModeLabels(e.after.Labels, e.after.Annotations))
+}
+
+// changedValues returns the modes that differ, by service.
+func changedValues(before, after map[string]string) map[string]labelChange {
 	services := slices.AppendSeq(slices.Collect(maps.Keys(before)), maps.Keys(after))
 	out := map[string]labelChange{}
 	for _, service := range services {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 
@@ -21,49 +20,6 @@ import (
 func stopsBlocking(l api.ModeLabel) bool {
 	mode, err := policy.ParseMode(l.Mode)
 	return err == nil && mode != policy.Enforce && l.Service != kube.ModeLimit
-}
-
-// planServiceModes removes the stricter modes of single services, which would override the lower mode of their namespace.
-// A live "protect" gives one to each service.
-func (b *Cluster) planServiceModes(ctx context.Context, p *plan, l api.ModeLabel) error {
-	if l.Service != "" || !stopsBlocking(l) {
-		return nil
-	}
-	edits, err := b.namespaceEdits(ctx, []api.ModeLabel{l})
-	if err != nil {
-		return err
-	}
-	live := edits[0].before
-	wanted, _ := policy.ParseMode(l.Mode) // stopsBlocking has parsed it
-	isStricter := func(word string) bool {
-		mode, err := policy.ParseMode(word)
-		return err != nil || mode > wanted // under an invalid value, the previous one stays active
-	}
-
-	// An annotation that a controller would restore stays, so that it does not prevent the rest of the change.
-	declared := kube.ModeLabels(nil, live.Annotations)
-	for _, service := range slices.Sorted(maps.Keys(declared)) {
-		if service == kube.ModeLimit || !isStricter(declared[service]) {
-			continue
-		}
-		removal := edit{live, live.clone()}
-		removal.after.setMode(service, "")
-		if manager := managedBy(removal); manager != "" {
-			p.warnings = append(p.warnings, fmt.Sprintf("%s/%s keeps the mode %s, because %s manages its annotation; change that in your repository",
-				l.Namespace, service, declared[service], manager))
-		} else {
-			p.labels = append(p.labels, api.ModeLabel{Namespace: l.Namespace, Service: service})
-		}
-	}
-
-	modes, _ := b.daemon.Modes(ctx) // the label must also be writable while no daemon answers
-	for _, m := range modes {
-		isOwn := m.ByCommand && m.Source != api.ModeFromAll // other namespaces have that one too
-		if isOwn && strings.HasPrefix(m.Service, l.Namespace+"/") && isStricter(m.Mode) {
-			p.overrides = append(p.overrides, m.Service)
-		}
-	}
-	return nil
 }
 
 // withModeRemedy adds to the refusal of a lower mode what the user can do instead.

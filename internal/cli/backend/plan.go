@@ -21,6 +21,7 @@ type plan struct {
 
 	// overrides are the services whose mode was set by command. Such a mode would override the labels, so the plan removes it.
 	overrides []string
+	replaced  []api.ModeLabel // changes of the replaced modes that Namespaces record; see replaced_modes.go
 	warnings  []string
 	undo      *reversal       // nil for other requests
 	order     *api.WriteOrder // see [Cluster.planOrder]

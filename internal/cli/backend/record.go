@@ -26,7 +26,7 @@ type recorded struct {
 func (b *Cluster) record(ctx context.Context, r api.ApplyRequest, p *plan, done written, result *api.ApplyResult) recorded {
 	e := entryOf(r, done)
 	e.Undoes = result.Undone
-	if len(e.Policies)+len(e.Modes)+len(e.Overrides) == 0 && !change.Decides(&r) && e.Undoes == 0 {
+	if len(e.Policies)+len(e.Modes)+len(e.Overrides)+len(e.Replaced) == 0 && !change.Decides(&r) && e.Undoes == 0 {
 		return recorded{}
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), settleTime)
@@ -89,6 +89,7 @@ func entryOf(r api.ApplyRequest, done written) history.Entry {
 			e.Policies = append(e.Policies, api.PolicyText{PolicyName: o.name(), Before: x.before.version(), After: x.after.version()})
 			continue
 		}
+		e.Replaced = append(e.Replaced, replacedEdits(x)...)
 		changes := labelChanges(x)
 		for _, service := range slices.Sorted(maps.Keys(changes)) {
 			label := api.ModeLabel{Namespace: o.Name, Service: service, Mode: changes[service].after}

@@ -164,6 +164,11 @@ func (b *Cluster) inverse(ctx context.Context, e edit) (edit, error) {
 				back.setMode(service, c.before)
 			}
 		}
+		for _, x := range replacedEdits(e) {
+			if live.Annotations[replacedPrefix+x.Service] == x.Mode {
+				back.setReplaced(x.Service, x.Before)
+			}
+		}
 		return edit{&live, back}, err
 	}
 	back := e.before.manifest()

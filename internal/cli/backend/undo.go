@@ -56,6 +56,9 @@ func (b *Cluster) planUndo(ctx context.Context, r api.ApplyRequest) (*plan, erro
 		}
 		p.undo.edits = append(p.undo.edits, api.PolicyText{PolicyName: name, Before: current, After: text})
 	}
+	if err := b.revertReplaced(ctx, p, t.entry.Replaced); err != nil {
+		return nil, err
+	}
 	return p, b.planUndoOfModes(ctx, p, r)
 }
 

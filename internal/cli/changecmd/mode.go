@@ -41,8 +41,8 @@ func (a *app) mode() *cobra.Command {
   default  remove the mode set by command, so that policies, Namespace labels and the configuration apply
 
 As "kubectl bulkhead", the command sets the label of a Namespace or, for one service, an annotation on it.
-Lowering the mode of a namespace removes the stricter modes of its services, and overrides those that its policies
-carry until you set it to default. The command exits with 3 if a service still blocks calls.
+Lowering the mode of a namespace replaces the stricter modes of its services and policies, until you set it to
+default or enforce. The command exits with 3 if a service still blocks calls.
 On a host, --namespace selects the current services of a namespace, Compose project, Swarm stack or Nomad job.
 
 If enforce would block recorded connections, the command lists them and asks for confirmation. It exits

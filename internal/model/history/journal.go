@@ -30,6 +30,7 @@ type Entry struct {
 	Policies  []api.PolicyText  `json:"policies,omitempty"`
 	Modes     []api.ModeEdit    `json:"modes,omitempty"`
 	Overrides map[string]string `json:"overrides,omitempty"` // the modes set by command that it removed, by service
+	Replaced  []api.ModeEdit    `json:"replaced,omitempty"`  // the modes of services that a lower mode of their namespace has replaced
 
 	// These identify its parts in the history of a daemon.
 	Steps       []api.PolicyText `json:"steps,omitempty"`       // all writes of policies, if some had intermediate versions
@@ -65,7 +66,7 @@ func (e *Entry) Namespaces() (out []string) {
 	for _, p := range e.Policies {
 		out = append(out, p.Namespace)
 	}
-	for _, m := range e.Modes {
+	for _, m := range slices.Concat(e.Modes, e.Replaced) {
 		out = append(out, m.Namespace)
 	}
 	slices.Sort(out)

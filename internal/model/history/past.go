@@ -24,6 +24,7 @@ type Past struct {
 	Modes      map[string]*policy.Mode // by [ModeChange.Service]
 	Warnings   []string
 	Reverted   []Identity // the generations that it lacks
+	Numbers    []uint64   // of those generations
 	Decides    bool       // one of them consists only of review decisions
 
 	policies map[state.PolicyRef]*PolicyState // a nil value means that the policy did not exist
@@ -36,6 +37,7 @@ func (past *Past) revert(g *Generation) error {
 		past.policies = map[state.PolicyRef]*PolicyState{}
 	}
 	past.Reverted = append(past.Reverted, g.Identity())
+	past.Numbers = append(past.Numbers, g.Number)
 	past.Decides = past.Decides || (len(g.Changes)+len(g.Modes) == 0 && !g.Reverts)
 	for _, c := range g.Changes {
 		ref, err := state.ParsePolicyRef(c.Slot)
