@@ -28,6 +28,10 @@ type Config struct {
 	// Removed reports whether a dead member is not expected back. It is not contacted, but may still return by itself.
 	// The function may be nil. It must not block or call the cluster.
 	Removed func(node string) bool
+	// Reassigned reports whether an address of a member now belongs to something else, even if the member still seems
+	// alive. Nothing for that member is sent there. It is called for each packet, and has the restrictions of Removed.
+	Reassigned func(node string, addr netip.Addr) bool
+
 	Version string // version of the program
 	Stored  []byte // the result of [State.Snapshot] before the restart; may be nil
 	Log     *slog.Logger
@@ -132,6 +136,9 @@ func Join(ctx context.Context, c Config) (*Cluster, error) {
 	if c.Removed == nil {
 		c.Removed = func(string) bool { return false }
 	}
+	if c.Reassigned == nil {
+		c.Reassigned = func(string, netip.Addr) bool { return false }
+	}
 	if c.protocol == 0 {
 		c.protocol = protocolMax
 	}
@@ -199,7 +206,7 @@ func (g *Cluster) run(ctx context.Context, task func(context.Context)) {
 	g.tasks.Go(func() { task(ctx) })
 }
 
-// memberlistConfig returns the configuration of memberlist, except for the advertised address.
+// memberlistConfig returns the configuration of memberlist, except for the advertised address and the transport.
 func (g *Cluster) memberlistConfig() (*memberlist.Config, error) {
 	c := memberlist.DefaultLANConfig()
 	c.Name = g.config.Node
@@ -220,7 +227,6 @@ func (g *Cluster) memberlistConfig() (*memberlist.Config, error) {
 	c.Delegate = g
 	c.Alive = g
 	c.Conflict = g
-	c.Transport = g.config.Transport
 	c.Ping = &g.probes
 	if g.config.gossipToDead > 0 {
 		c.GossipToTheDeadTime = g.config.gossipToDead

@@ -60,8 +60,17 @@ func (g *Cluster) startMemberlist(ctx context.Context, conf *memberlist.Config) 
 func (g *Cluster) createMemberlist(conf *memberlist.Config) error {
 	g.current = &instance{cluster: g, config: conf}
 	conf.Events = g.current
+	t, err := g.newTransport(conf)
+	if err != nil {
+		return fmt.Errorf("gossip: join: listen on %s: %w", g.config.Bind, err)
+	}
+
+	conf.Transport = t
 	list, err := memberlist.Create(conf)
 	if err != nil {
+		if g.config.Transport == nil {
+			_ = t.Shutdown() // it never fails
+		}
 		return fmt.Errorf("gossip: join: listen on %s: %w", g.config.Bind, err)
 	}
 	g.list.Store(list)

@@ -80,6 +80,16 @@ func (g *Cluster) Members() []Member {
 	return out
 }
 
+// copyMembers returns the current and recent members, for a caller that must not hold the lock while it examines them.
+func (g *Cluster) copyMembers() (out []memberInfo) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	for _, info := range g.nodes {
+		out = append(out, *info)
+	}
+	return out
+}
+
 // NotifyJoin is called by memberlist.
 func (g *Cluster) NotifyJoin(n *memberlist.Node) { g.setStatus(n, Alive) }
 

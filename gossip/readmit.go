@@ -27,9 +27,10 @@ func (g *Cluster) Readmit(ctx context.Context, node string, at netip.AddrPort) e
 	if list == nil || node == g.config.Node {
 		return fmt.Errorf("gossip: readmit node %q: %w", node, ErrUnreachable)
 	}
-	signed, err := g.askAt(ctx, list, &memberlist.Node{Name: node, Addr: at.Addr().AsSlice(), Port: at.Port()}, askIdentity, nil)
+	machine := &memberlist.Node{Addr: at.Addr().AsSlice(), Port: at.Port()} // the name still stands for the former one
+	signed, err := g.askAt(ctx, list, machine, askIdentity, nil)
 	if err != nil {
-		return err
+		return fmt.Errorf("gossip: readmit node %q at %s: %w", node, at, err)
 	}
 	m, err := openMeta(node, signed)
 	if err == nil {

@@ -58,22 +58,31 @@ func (g *Cluster) rejoin(ctx context.Context) {
 // addresses of live members. If some seeds cannot be resolved, it returns the rest with an error.
 func (g *Cluster) missing(ctx context.Context) ([]netip.AddrPort, error) {
 	seeds, err := resolveSeeds(ctx, g.config.Seeds, g.config.Bind.Port())
+	var expected []netip.AddrPort
 	if g.config.Nodes != nil {
 		for _, a := range g.config.Nodes() {
-			seeds = append(seeds, netip.AddrPortFrom(a, g.config.Bind.Port()))
+			expected = append(expected, netip.AddrPortFrom(a, g.config.Bind.Port()))
 		}
 	}
-	g.mu.Lock()
-	defer g.mu.Unlock()
+
 	members := map[netip.AddrPort]bool{}
-	for name, info := range g.nodes {
-		switch {
-		case name == g.config.Node, info.status == Alive:
-			members[info.address()] = true
-		case info.status == Dead && !g.config.Removed(name):
-			seeds = append(seeds, info.address(), info.announced)
+	former := map[netip.AddrPort]bool{} // a seed may still name them
+	for _, m := range g.copyMembers() {
+		name := m.node.Name
+		if name == g.config.Node || m.status == Alive {
+			members[m.address()] = true
+			continue
+		}
+		for _, at := range []netip.AddrPort{m.address(), m.announced} {
+			if g.config.Removed(name) || g.config.Reassigned(name, at.Addr()) {
+				former[at] = true
+			} else if m.status == Dead {
+				expected = append(expected, at)
+			}
 		}
 	}
+
+	seeds = append(slices.DeleteFunc(seeds, func(a netip.AddrPort) bool { return former[a] }), expected...)
 	slices.SortFunc(seeds, netip.AddrPort.Compare)
 	out := slices.DeleteFunc(slices.Compact(seeds), func(a netip.AddrPort) bool { return !a.IsValid() || members[a] })
 	rand.Shuffle(len(out), func(i, j int) { out[i], out[j] = out[j], out[i] })

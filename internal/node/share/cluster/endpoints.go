@@ -101,6 +101,7 @@ func (c *Member) checkMembers() (absent []string) {
 	members := c.Members()
 	alive := aliveNodes(members)
 	c.checkTrust(members)
+	c.noteLeavers(members)
 	for _, m := range members {
 		since[m.Node] = m.Since
 	}

@@ -85,23 +85,24 @@ func (c *Member) whenReady(h gossip.Handler) gossip.Handler {
 
 func (c *Member) gossipConfig() (gossip.Config, error) {
 	conf := gossip.Config{
-		Node:      c.cfg.Node,
-		Label:     c.settings.Name,
-		Bind:      c.settings.Bind,
-		Advertise: c.settings.Advertise,
-		Seeds:     c.settings.Seeds,
-		Blocks:    c.settings.NodePodBlocks,
-		Withhold:  true, // until AnnounceWorkloads
-		Version:   version.Release(),
-		Log:       c.log,
-		Now:       c.now,
-		Handlers:  map[string]gossip.Handler{},
-		Check:     c.desired.Signing.CheckRecord,
-		Urgent:    desired.IsUrgent,
-		Trust:     c.desired.Signing.Hash(),
-		Alarm:     c.onAlarm,
-		Orphaned:  c.departures.add,
-		Removed:   c.absences.isRemoved,
+		Node:       c.cfg.Node,
+		Label:      c.settings.Name,
+		Bind:       c.settings.Bind,
+		Advertise:  c.settings.Advertise,
+		Seeds:      c.settings.Seeds,
+		Blocks:     c.settings.NodePodBlocks,
+		Withhold:   true, // until AnnounceWorkloads
+		Version:    version.Release(),
+		Log:        c.log,
+		Now:        c.now,
+		Handlers:   map[string]gossip.Handler{},
+		Check:      c.desired.Signing.CheckRecord,
+		Urgent:     desired.IsUrgent,
+		Trust:      c.desired.Signing.Hash(),
+		Alarm:      c.onAlarm,
+		Orphaned:   c.departures.add,
+		Removed:    c.isRemoved,
+		Reassigned: c.isReassigned,
 	}
 	for name, handle := range c.hub.Handlers() {
 		conf.Handlers[name] = c.whenReady(handle)

@@ -63,6 +63,7 @@ type Member struct {
 	starts     starts
 	hasPast    atomic.Bool              // see pullPastServices
 	excluded   atomic.Pointer[[]string] // see noteExcluded
+	leavers    atomic.Pointer[leavers]  // nil outside Kubernetes
 	doubts     doubts
 	advertised netip.AddrPort // see followAddress; used only by routineCluster
 
@@ -146,6 +147,7 @@ func (c *Member) routineCluster(ctx context.Context) error {
 			c.applyChanges()
 		case <-c.kubernetes.NodesChanged():
 			c.publishMachine()
+			c.noteLeavers(c.Members())
 		case <-tick:
 			tick = aligned.Tick(followEvery)
 			absent := c.checkMembers()

@@ -17,6 +17,7 @@ type network struct {
 	mu         sync.Mutex
 	ports      map[string]*port // by address
 	unanswered int              // packets and connections to addresses without a machine
+	calls      map[string]int   // packets and connections, by their destination
 
 	sent atomic.Int64 // bytes of all packets and connections
 }
@@ -50,6 +51,13 @@ func (n *network) takeUnanswered() int {
 	return count
 }
 
+// callsTo returns the number of packets and connections that were sent to an address so far.
+func (n *network) callsTo(addr netip.Addr) int {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.calls[netip.AddrPortFrom(addr, gossipPort).String()]
+}
+
 // peer returns the machine at an address, or nil.
 func (p *port) peer(addr string) *port {
 	n := p.network
@@ -58,6 +66,7 @@ func (p *port) peer(addr string) *port {
 	if n.ports[p.addr.String()] != p {
 		return nil
 	}
+	n.calls[addr]++
 	if n.ports[addr] == nil {
 		n.unanswered++
 	}

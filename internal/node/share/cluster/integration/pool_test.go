@@ -52,7 +52,7 @@ type machine struct {
 func simulate(t *testing.T, test func(*pool)) {
 	synctest.Test(t, func(t *testing.T) {
 		time.Sleep(time.Until(time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC))) // learning takes the year 2000 for an unset clock
-		p := &pool{t: t, objects: map[string]*live.Object{}, network: network{ports: map[string]*port{}}}
+		p := &pool{t: t, objects: map[string]*live.Object{}, network: network{ports: map[string]*port{}, calls: map[string]int{}}}
 		p.kubeconfig = livetest.Kubeconfig(t, "http://127.0.0.1:1") // never contacted: the pool delivers the objects
 		defer func() {
 			for len(p.running) > 0 {

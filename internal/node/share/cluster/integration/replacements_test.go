@@ -123,12 +123,11 @@ func TestScaleDownRaisesNoAlert(t *testing.T) {
 				m := p.join(p.next())
 				p.putNode(m, node.metadata, node.spec)
 				p.fail(m)
-				time.Sleep(time.Minute) // memberlist gossips to a dead member for a while
-				p.network.takeUnanswered()
+				before := p.network.callsTo(m.addr)
 				time.Sleep(2 * time.Minute)
 
 				p.expectNoAlerts("while the Node lingers")
-				if calls := p.network.takeUnanswered(); calls > 0 {
+				if calls := p.network.callsTo(m.addr) - before; calls > 0 {
 					t.Errorf("got %d calls to its address, want none", calls)
 				}
 				p.await("its pod and its key stay with their objects", 0, func(o *machine) bool {
