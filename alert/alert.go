@@ -154,7 +154,8 @@ type Response struct {
 	Time time.Time `json:"time"`
 	Text string    `json:"text"`
 
-	QuarantineUntil time.Time `json:"quarantineUntil,omitzero"` // set if a user requests a quarantine from a node of an earlier release
+	QuarantineUntil time.Time `json:"quarantineUntil,omitzero"` // set if a user requests a quarantine
+	Ordered         bool      `json:"ordered,omitempty"`        // that quarantine is stored apart from the alert, as in the list of quarantines
 }
 
 // Edge aggregates the connections of one service to one port of a server.

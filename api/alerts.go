@@ -28,6 +28,8 @@ type AlertMark struct {
 // AlertMarked is the number of alerts that were marked.
 type AlertMarked struct {
 	Alerts int `json:"alerts"`
+
+	StaysOpen string `json:"staysOpen,omitempty"` // why an acknowledgement has not closed them
 }
 
 // AlertChangeRequest requests the rules that would allow or deny the connections of an alert.

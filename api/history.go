@@ -22,7 +22,8 @@ type Generation struct {
 	Who     string    `json:"who"`           // "root (pid 4711)", or "bulkheadd" for automatic changes
 	UID     *uint32   `json:"uid,omitempty"` // of the caller, as the kernel knows it
 	PID     int32     `json:"pid,omitempty"`
-	Cause   string    `json:"cause"`             // apply, delete, promote, rollback, not confirmed, mode, policyDir, …
+	Cause   string    `json:"cause"`             // apply, delete, promote, rollback, not confirmed, mode, policyDir, kubernetes, …
+	Command string    `json:"command,omitempty"` // for a change by the kubectl plugin: apply, delete, undo of N, …
 	Message string    `json:"message,omitempty"` // as given with the change
 	State   string    `json:"state,omitempty"`   // pending, confirmed or rolled back; empty if it needed no confirmation
 	Files   []string  `json:"files,omitempty"`   // as the caller named them; limited

@@ -23,7 +23,7 @@ type Status struct {
 	Generation   uint64         `json:"generation"`             // of policies and modes
 	Shadows      int            `json:"shadows,omitempty"`      // policies that are evaluated but not enforced
 	Pending      *Pending       `json:"pending,omitempty"`      // a change that waits for confirmation
-	Expiring     []string       `json:"expiring,omitempty"`     // rules that end within a week, and quarantines by responses
+	Expiring     []string       `json:"expiring,omitempty"`     // rules that end within a week, and all quarantines
 	Quarantines  []string       `json:"quarantines,omitempty"`  // that users have set, one sentence each
 	Trials       []Trial        `json:"trials,omitempty"`       // that are running
 	Cluster      *Members       `json:"cluster,omitempty"`      // nil: the node is alone

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/alert"
 	"github.com/bulkhead-firewall/bulkhead/api"
@@ -111,6 +112,13 @@ func TestQuarantineEnds(t *testing.T) {
 	// The rules are active when the request returns.
 	mark(api.AlertMark{ID: id, Quarantine: "1h"})
 	n.must(web.isDenied(db.v4, 8080))
+	if s, err := d.client.Status(ctx); err != nil || len(s.Expiring) != 1 || !strings.HasPrefix(s.Expiring[0], "shop/web-1 is in quarantine until ") {
+		t.Errorf("status: got the deadlines %q, %v; want that of the quarantine", s.Expiring, err)
+	}
+	d.wantAlert(alert.DeniedBy, "with the end of its quarantine", func(a alert.Alert) bool {
+		endsInAnHour := func(r alert.Response) bool { return r.QuarantineUntil.Sub(r.Time).Round(time.Minute) == time.Hour }
+		return a.ID == id && slices.ContainsFunc(a.Details.Responses, endsInAnHour)
+	})
 	d.quarantine(t, api.QuarantineRequest{Workloads: []string{"shop/web-1"}})
 	mark(api.AlertMark{ID: id, Ack: true})
 	d.awaitQuarantines(t, "command shop/web-1")

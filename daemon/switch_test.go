@@ -298,9 +298,10 @@ func TestSwitchAlertStaysOpenUntilTheLift(t *testing.T) {
 	if a.Severity != alert.High || !strings.Contains(a.Reason, "alice") {
 		t.Errorf("got a %s alert: %s; want a high one that names alice", a.Severity, a.Reason)
 	}
-	if _, err := d.client.MarkAlert(ctx, api.AlertMark{ID: a.ID, Ack: true}); !api.HasCode(err, api.Conflict) {
-		t.Errorf("acknowledging it: got %v, want a conflict", err)
+	if marked, err := d.client.MarkAlert(ctx, api.AlertMark{ID: a.ID, Ack: true}); err != nil || marked.StaysOpen == "" {
+		t.Errorf("acknowledging it: got %+v, %v; want a success that says why it stays open", marked, err)
 	}
+	d.awaitEmergencies(1, 0)
 
 	d.kill()
 	d = n.start("defaultMode: enforce")

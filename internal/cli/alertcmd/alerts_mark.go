@@ -82,6 +82,9 @@ func (a *app) mark(cmd *cobra.Command, ids []string, m api.AlertMark, outcome st
 		if r.Alerts > 1 {
 			done += fmt.Sprintf(", all %d alerts with this ID", r.Alerts)
 		}
+		if r.StaysOpen != "" {
+			done = "stays open, because " + a.Suggest(r.StaysOpen)
+		}
 		errs = append(errs, a.Print(r, func() { fmt.Fprintf(a.Out, "%s %s\n", id, done) }))
 	}
 	return errors.Join(errs...)

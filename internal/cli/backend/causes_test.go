@@ -115,6 +115,21 @@ func TestCommandIsOneChange(t *testing.T) {
 	}
 }
 
+func TestCauseOfCommand(t *testing.T) {
+	c := newCluster(t)
+	change := c.apply(api.ApplyRequest{Files: files(dbPolicy("a", "api", ""))}).Change
+	if row := c.wantHistory(change)[0]; row.Cause != "kubernetes" || row.Command != "apply" {
+		t.Errorf("got the row %+v, want the cause kubernetes and the command apply", row)
+	}
+
+	part := c.node.Kubernetes.History(t.Context()).Changes[0].Number
+	for number, want := range map[uint64]string{change: "apply", part: "kubernetes"} {
+		if g, err := c.client.Generation(t.Context(), number); err != nil || g.Cause != want || g.Command != "apply" {
+			t.Errorf("change %d: got %+v, %v; want the cause %s and the command apply", number, g, err, want)
+		}
+	}
+}
+
 // The commands follow without a pause, so a daemon may see them as one change.
 func TestRollbackToACommand(t *testing.T) {
 	c := newCluster(t)

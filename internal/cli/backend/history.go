@@ -9,6 +9,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/change"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/history"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 )
 
 // history merges the commands, the changes of objects by other tools and the daemon's generations, newest first.
@@ -28,7 +29,7 @@ func (b *Cluster) history(ctx context.Context, limit int) ([]api.Generation, err
 		if !c.Concerns(b.options.Scope()) || (i < 0 && c.journal.Namespace != centralJournal) {
 			continue
 		}
-		row := c.Row()
+		row := c.asSeen(c.Row())
 		if row.Who == "" && i >= 0 {
 			row.Who = h.changes[i].Who
 		}
@@ -40,6 +41,15 @@ func (b *Cluster) history(ctx context.Context, limit int) ([]api.Generation, err
 	list = append(list, others...)
 	slices.SortStableFunc(list, func(a, b api.Generation) int { return b.Time.Compare(a.Time) })
 	return limited(list, limit), err
+}
+
+// asSeen gives the row of a command that wrote objects the cause that all changes of objects have.
+func (c *cause) asSeen(row api.Generation) api.Generation {
+	row.Command = row.Cause
+	if len(c.Policies)+len(c.Modes) > 0 {
+		row.Cause = state.SourceKubernetes
+	}
+	return row
 }
 
 func isOfOtherTool(c *joinedChange) bool { return c.command == nil }
@@ -72,6 +82,10 @@ func (b *Cluster) objectChange(ctx context.Context, number uint64) ([]api.Genera
 	}
 	if c != nil {
 		g, err := history.OfEntries([]history.Entry{*c.Entry}, anyEntry).Show(c.Number)
+		g.Command = g.Cause
+		if number != c.Number { // the number is that of a daemon
+			g = c.asSeen(g)
+		}
 		return []api.Generation{g}, err
 	}
 	g, err := history.OfObjects(h.only(isOfOtherTool), b.options.Scope()).Show(number)

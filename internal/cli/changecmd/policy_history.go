@@ -1,6 +1,7 @@
 package changecmd
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strconv"
@@ -70,7 +71,7 @@ func (a *app) listGenerations(list []api.Generation) {
 	var rows [][]string
 	for _, g := range list {
 		rows = append(rows, []string{
-			generationName(g), cli.Age(g.Time), g.Cause,
+			generationName(g), cli.Age(g.Time), cmp.Or(g.Command, g.Cause),
 			strconv.Itoa(g.Created), strconv.Itoa(g.Changed), strconv.Itoa(g.Removed), strconv.Itoa(g.Modes),
 			g.State, g.Who, g.Message,
 		})
@@ -82,7 +83,7 @@ func (a *app) listGenerations(list []api.Generation) {
 const modeOf = "mode of "
 
 func (a *app) printGeneration(g api.Generation) {
-	fmt.Fprintf(a.Out, "generation %d  %s by %s at %s\n", g.Number, g.Cause, g.Who, g.Time.Local().Format("2006-01-02 15:04:05"))
+	fmt.Fprintf(a.Out, "generation %d  %s by %s at %s\n", g.Number, cmp.Or(g.Command, g.Cause), g.Who, g.Time.Local().Format("2006-01-02 15:04:05"))
 	if g.Message != "" {
 		fmt.Fprintf(a.Out, "message     %s\n", g.Message)
 	}

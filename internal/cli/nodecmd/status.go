@@ -161,7 +161,9 @@ func (a *app) printDeadlines(s api.Status) {
 		fmt.Fprintf(a.Out, "quarantine %s\n", line)
 	}
 	for _, e := range s.Expiring {
-		fmt.Fprintf(a.Out, "expires    %s\n", e)
+		if !slices.Contains(s.Quarantines, e) {
+			fmt.Fprintf(a.Out, "expires    %s\n", e)
+		}
 	}
 }
 

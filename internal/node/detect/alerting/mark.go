@@ -31,10 +31,14 @@ func (am *Manager) MarkAlert(ctx context.Context, m api.AlertMark) (api.AlertMar
 	if len(m.Message) > change.MaxMessage {
 		return api.AlertMarked{}, api.Errorf(api.BadRequest, "message of %d bytes, limit %d", len(m.Message), change.MaxMessage)
 	}
+
+	// Scripts acknowledge all listed alerts, so one that has to stay open is no error.
+	out := api.AlertMarked{Alerts: len(list)}
 	if m.Ack && am.desired.Snapshot().Emergency() && slices.ContainsFunc(list, isOpenEmergency) {
-		return api.AlertMarked{}, api.Errorf(api.Conflict,
-			"alert %s stays open while the emergency switch is on; mute it for a while, or lift the switch: %s", m.ID, command.Lift())
+		m.Ack = false
+		out.StaysOpen = "the emergency switch is on; mute the alert for a while, or lift the switch: " + command.Lift().String()
 	}
+
 	if m.Learn {
 		am.learnAlerts(ctx, m.Change, list)
 	}
@@ -48,8 +52,8 @@ func (am *Manager) MarkAlert(ctx context.Context, m api.AlertMark) (api.AlertMar
 		am.endQuarantinesOf(ctx, list)
 	}
 	am.delivery.Refresh()
-	am.audit.Record(ctx, "mark alert", api.AuditChange{Name: "alert " + m.ID, After: markText(m)})
-	return api.AlertMarked{Alerts: len(list)}, nil
+	am.audit.Record(ctx, "mark alert", api.AuditChange{Name: "alert " + m.ID, After: markText(m, out)})
+	return out, nil
 }
 
 func isOpenEmergency(a alert.Alert) bool {
@@ -65,7 +69,7 @@ func (am *Manager) Close(id string) {
 	am.delivery.Refresh()
 }
 
-func markText(m api.AlertMark) string {
+func markText(m api.AlertMark, result api.AlertMarked) string {
 	var out []string
 	if m.Learn {
 		out = append(out, "learned")
@@ -78,6 +82,9 @@ func markText(m api.AlertMark) string {
 	}
 	if m.Ack {
 		out = append(out, "acknowledged")
+	}
+	if result.StaysOpen != "" {
+		out = append(out, "seen, but stays open")
 	}
 	text := strings.Join(out, ", ")
 	if m.Message != "" {

@@ -80,11 +80,12 @@ func (am *Manager) awaitQuarantine(ctx context.Context, w dataplane.Workload) st
 // Nodes of earlier releases know no [state.QuarantineOrder]. They exchange a user's request in the alert, and the node of
 // the workload treats it as a response rule for that alert.
 
-// RequestQuarantine records such a request in an alert. until is zero for the longest time.
+// RequestQuarantine records an order in its alert, as such a request. until is zero for the longest time.
 func (am *Manager) RequestQuarantine(a *alert.Alert, until time.Time) {
 	now := am.now()
 	until = cmp.Or(until, now.Add(config.MaxResponse))
-	am.alerts.List.Respond(a.ID, a.Kind, alert.Response{Time: now, Text: "a user requested a quarantine", QuarantineUntil: until})
+	request := alert.Response{Time: now, Text: "a user requested a quarantine", QuarantineUntil: until, Ordered: true}
+	am.alerts.List.Respond(a.ID, a.Kind, request)
 }
 
 // followRequests starts the quarantines that users have just requested for the local workloads of an alert.
@@ -94,6 +95,9 @@ func (am *Manager) followRequests(ctx context.Context, a alert.Alert) {
 	}
 	now := am.now()
 	for _, request := range a.Details.Responses {
+		if request.Ordered { // this node applies the order instead
+			continue
+		}
 		rule := config.Response{Do: config.DoQuarantine, For: min(request.QuarantineUntil.Sub(now), config.MaxResponse)}
 		if rule.For > 0 && now.Sub(request.Time).Abs() <= respondWithin && request.Time.After(a.Details.Acked) {
 			a.Last = request.Time // after the quarantine has ended, only a later request starts it again

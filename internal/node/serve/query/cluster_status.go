@@ -46,6 +46,7 @@ func (q *Service) Status(ctx context.Context) (api.Status, error) {
 		out.Missing = coverage.Missing
 		out.Down = q.Outage.Down(coverage.Missing)
 	}
+	out.Expiring = slices.Concat(out.Expiring, out.Quarantines)
 	surveyed.Wait()
 	out.Protection = protection.Count(table, scope.Node)
 	q.addClusterWarnings(&out, slices.Concat(clockWarnings(offsets), enforcedNowhere(q.Desired.Snapshot())))

@@ -25,7 +25,14 @@ const (
 // awaitQuarantine waits until the workloads of some orders are cut off or released, or cannot be. cause may be nil.
 func (q *Service) awaitQuarantine(ctx context.Context, orders []state.QuarantineOrder, cause *alert.Alert) []api.QuarantinedWorkload {
 	deadline := time.Now().Add(quarantineWait)
-	lift, requested := orders[0].Lift, false
+	lift := orders[0].Lift
+
+	// An alert shows when its quarantine ends. A request needs such a time, so an order without one gets a request only if a
+	// node of an earlier release depends on it.
+	requested := cause != nil && !lift && !orders[0].Until.IsZero()
+	if requested {
+		q.Alerting.RequestQuarantine(cause, orders[0].Until)
+	}
 
 	for pause := quarantinePoll; ; pause = min(2*pause, time.Second) {
 		view := q.Index.View()
