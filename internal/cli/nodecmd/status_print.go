@@ -215,7 +215,9 @@ func printDeadlines(v cli.View, r *StatusResult) {
 		v.Line("quarantine %s", v.Invoked(line))
 	}
 	for _, line := range r.Expiring {
-		v.Line("expires    %s", v.Invoked(line))
+		if !slices.Contains(r.Quarantines, line) { // both lists have the quarantines of users
+			v.Line("expires    %s", v.Invoked(line))
+		}
 	}
 }
 
