@@ -26,6 +26,7 @@ type Service struct {
 	Application string   `json:"application,omitempty"` // see ServiceMode.Application
 	Workloads   []string `json:"workloads,omitempty"`   // the names of its pods or containers
 	Fronts      []string `json:"fronts,omitempty"`      // the names of the Kubernetes Services that select it
+	OtherNames  []string `json:"otherNames,omitempty"`  // the names that other releases give to it
 	Sharers     []string `json:"sharers,omitempty"`     // every name of the containers that use its network
 
 	// These are set only between its runs, when no workload shows them.

@@ -76,7 +76,7 @@ func (s *suggester) selectedBy(namespace string, selector *metav1.LabelSelector)
 	}
 	var selected serviceSet
 	for _, w := range slices.Concat(s.view.In(namespace), s.view.Past(s.Now)) {
-		if w.Namespace == namespace && !w.HostNetwork && matcher.Matches(labels.Set(w.NativeLabels())) {
+		if w.Namespace == namespace && !w.HostNetwork && matcher.Matches(labels.Set(w.NativeLabelsFor(selector))) {
 			selected = selected.with(w.Service)
 		}
 	}

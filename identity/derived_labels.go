@@ -60,9 +60,13 @@ func (w *Workload) NativeLabels() Labels {
 	return out
 }
 
-// SameLabels reports whether two workloads have the same labels, both their own and the derived ones.
+// SameLabels reports whether two workloads have the same labels, both their own and the derived ones, and the same other
+// names.
 func (w *Workload) SameLabels(o *Workload) bool {
-	return w.Service.Name == o.Service.Name && w.ServiceAccount == o.ServiceAccount && maps.Equal(w.Labels, o.Labels)
+	return w.Service.Name == o.Service.Name &&
+		w.ServiceAccount == o.ServiceAccount &&
+		maps.Equal(w.Labels, o.Labels) &&
+		slices.Equal(w.OtherNames(), o.OtherNames())
 }
 
 // maxLabelValue is the maximum length of a label's value in Kubernetes, in bytes.
@@ -105,7 +109,8 @@ func isAlphanumeric(c byte) bool {
 // label key, so it cannot collide with a pod's own label.
 func serviceListKey(value string) listKey { return listKey{" service", value} }
 
-// WithServiceLabel lists the workloads of all namespaces whose [ServiceLabel] has the value, sorted by ID.
+// WithServiceLabel lists the workloads of all namespaces whose [ServiceLabel] has the value, or that have it as another
+// name, sorted by ID.
 func (v *View) WithServiceLabel(value string) []*Workload {
 	x, _ := items(v.labels).Get(workloadList{listKey: serviceListKey(value)})
 	return x.workloads()

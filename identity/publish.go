@@ -118,6 +118,7 @@ func (ix *Index) publishLocked(r *record) {
 		seen.successor = w.Service.Name
 		w.Service = kept
 	}
+	w.others = w.findOtherNames()
 	if r.published != nil && r.published.Service == w.Service && r.published.Since.Equal(w.Since) {
 		seen.before = r.published.Labels
 	}

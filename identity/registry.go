@@ -63,6 +63,7 @@ func (m *registry) note(w sighting, now time.Time, living func() map[Service]boo
 		next = *old
 	}
 	next.learnLabels(w.Workload, w.before, now)
+	next.learnOtherNames(w.Workload)
 	next.ServiceAccount = cmp.Or(w.ServiceAccount, next.ServiceAccount)
 	if len(w.Resolvers) > 0 {
 		next.Resolvers = w.Resolvers
@@ -86,6 +87,7 @@ func (r *Remembered) sameFacts(o *Remembered) bool {
 	return r.ServiceAccount == o.ServiceAccount &&
 		r.Successor == o.Successor &&
 		r.Runs == o.Runs &&
+		slices.Equal(r.OtherNames, o.OtherNames) &&
 		slices.Equal(r.Resolvers, o.Resolvers) &&
 		r.LabelsSince.Equal(o.LabelsSince) &&
 		slices.Equal(r.Varying, o.Varying) &&

@@ -33,6 +33,7 @@ type Remembered struct {
 	Runs        bool      `json:"runs,omitempty"`       // its workloads are runs, as those of a Job or a workflow are
 	Successor   string    `json:"successor,omitempty"`  // the service of its later runs; see [Index.KeptService]
 	Unmerged    bool      `json:"unmerged,omitempty"`   // first stored after v0.5.0; see [Workload.MergedService]
+	OtherNames  []string  `json:"otherNames,omitempty"` // of its latest workloads; see [Workload.OtherNames]
 
 	// An export describes a stateful set, so that another cluster can allow its members to reach each other before they run.
 	Stateful  bool            `json:"stateful,omitempty"`
@@ -226,6 +227,7 @@ func (r *Remembered) standIn() *Workload {
 		ServiceAccount: r.ServiceAccount,
 		Labels:         r.Labels,
 		Resolvers:      r.Resolvers,
+		others:         r.otherNames(),
 	}
 }
 

@@ -197,6 +197,13 @@ func (p *snapshot) updateLists(changes []Change) {
 				labels.note(listKey{k, val}, half)
 			}
 			labels.note(serviceListKey(LabelValue(w.Service.Name)), half)
+			for key, value := range w.OtherLabels() {
+				if key == ServiceLabel {
+					labels.note(serviceListKey(value), half)
+				} else {
+					labels.note(listKey{key, value}, half)
+				}
+			}
 			if w.HostNetwork {
 				hosts.note(listKey{}, half)
 			}

@@ -171,7 +171,8 @@ func (v *View) In(namespace string) []*Workload {
 	return x.workloads()
 }
 
-// Labelled lists the workloads of all namespaces that carry a label with that value, sorted by ID.
+// Labelled lists the workloads of all namespaces that carry a label with that value, sorted by ID. For
+// [ContainerLabel], their other names count too.
 func (v *View) Labelled(key, value string) []*Workload {
 	x, _ := items(v.labels).Get(workloadList{listKey: listKey{key, value}})
 	return x.workloads()

@@ -73,6 +73,8 @@ type Workload struct {
 	// BypassesNode is set if its node reports that netfilter there may not see its packets, as with Cilium. Such a workload
 	// drops the clients that reach it through a Service against their egress policy.
 	BypassesNode bool `json:",omitempty"`
+
+	others *otherNames // derived from the fields above when the workload is published; see [Workload.OtherNames]
 }
 
 // NodeInfo is the relevant part of a Node object.

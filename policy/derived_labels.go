@@ -39,8 +39,8 @@ func (s *selector) matchesPod(w *identity.Workload) bool {
 }
 
 func (t *term) matchesPod(w *identity.Workload) bool {
-	if t.derived {
-		return t.admits(w.Label(t.key))
+	if t.derived || t.key == identity.ContainerLabel {
+		return t.admits(w.LabelAmong(t.key, t.values...))
 	}
 	return t.matches(w.Labels)
 }

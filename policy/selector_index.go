@@ -263,6 +263,9 @@ func (l *links) eachSelectorPeer(w *identity.Workload, visit func(link)) {
 		withLabel(k, v)
 	}
 	withLabel(identity.ServiceLabel, identity.LabelValue(w.Service.Name))
+	for k, v := range w.OtherLabels() {
+		withLabel(k, v)
+	}
 	withLabel(identity.ServiceAccountLabel, identity.LabelValue(w.ServiceAccount.String()))
 	for k, v := range w.NamespaceLabels {
 		each(l.byNamespace[labelPair{k, v}])

@@ -44,6 +44,7 @@ type Entry struct {
 
 	// These are its aliases.
 	Application string   // NAMESPACE/NAME; see [Application]
+	OtherNames  []string // see [identity.Workload.OtherNames]
 	Workloads   []string // the names of its pods or containers
 	Fronts      []string // the names of the Kubernetes Services that select it
 	Sharers     []string // the spellings of the containers that use its network; see [SharerNames]

@@ -15,7 +15,7 @@ type Spelling uint8
 
 // The spellings, in order of precedence.
 const (
-	ByName        Spelling = iota // the stored name, the display name, or PROJECT/STORED-NAME
+	ByName        Spelling = iota // the stored name, the display name or PROJECT/STORED-NAME; last of all, a name of another release
 	ByWorkload                    // one of its pods or containers
 	BySharer                      // a container that uses its network
 	ByApplication                 // see [Application]
@@ -56,6 +56,7 @@ func (d *Directory) Find(name string) (Match, error) {
 		{BySharer, d.entries, func(e *Entry) bool { return slices.Contains(e.Sharers, name) }},
 		{ByApplication, scope.ofNamespace, func(e *Entry) bool { return e.Application == name }},
 		{ByFront, scope.ofNamespace, func(e *Entry) bool { return slices.Contains(e.Fronts, s.Name) }},
+		{ByName, scope.ofNamespace, func(e *Entry) bool { return slices.Contains(e.OtherNames, s.Name) }},
 	} {
 		m := Match{Name: name, By: step.by}
 		for _, e := range step.among {

@@ -8,9 +8,8 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/identity"
 )
 
-// ContainerLabel lets policies select a container that has no label for its application. The daemon adds it in its own
-// records, because an engine cannot add labels to an existing container. The value is the name of the service.
-const ContainerLabel = "bulkhead.dev/container"
+// ContainerLabel lets policies select a container that has no label for its application.
+const ContainerLabel = identity.ContainerLabel
 
 // hostNamespace is the namespace of the containers of an engine that has no namespaces.
 const hostNamespace = "default"

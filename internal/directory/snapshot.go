@@ -137,6 +137,7 @@ func (s *Snapshot) gather(lastCalls map[identity.Service]time.Time) map[identity
 	for _, r := range remembered {
 		f := of(r.Service())
 		f.remembered = r
+		f.OtherNames = r.OtherNames
 		f.Project = Project(r.Labels)
 		f.Application = Application(view, r.Service())
 	}

@@ -9,7 +9,6 @@ import (
 
 	networkingv1 "k8s.io/api/networking/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/labels"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/directory"
@@ -177,7 +176,7 @@ func (a *explainer) nearSubject(p *policy.Policy) []Rule {
 		return nil
 	}
 	for _, wider := range withoutOneTerm(&p.Spec.PodSelector) {
-		if !effect.Matches(wider.selector, labels.Set(p.PodLabels(a.subject)).Lookup) {
+		if !effect.MatchesPod(wider.selector, a.subject, p.Native()) {
 			continue
 		}
 		for i, r := range p.Rules(a.dir) {

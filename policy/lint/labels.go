@@ -131,7 +131,7 @@ func (l labels) matches(have identity.Labels) bool {
 // them although its kind cannot see them is reported by [linter.derivedLabels].
 func (l labels) matchesPod(w *identity.Workload) bool {
 	for k, c := range l {
-		if !c.admits(w.Label(k)) {
+		if !c.admits(w.LabelAmong(k, c.values...)) {
 			return false
 		}
 	}

@@ -36,6 +36,9 @@ func (l *linter) learnLabels() {
 	names := map[string]bool{}
 	for _, w := range l.view.Workloads {
 		collect(pods, w.NativeLabels())
+		for key, value := range w.OtherLabels() {
+			collect(pods, identity.Labels{key: value})
+		}
 		if !names[w.Namespace] {
 			names[w.Namespace] = true
 			collect(namespaces, namespaceLabels(w))
@@ -149,7 +152,7 @@ func (l *linter) typo(p *policy.Policy, u use, known knownLabels) bool {
 // isPastLabel reports whether a service that is not running has a label, or its namespace has.
 func (l *linter) isPastLabel(u use) bool {
 	return slices.ContainsFunc(l.past, func(w *identity.Workload) bool {
-		value, has := w.Label(u.key)
+		value, has := w.LabelAmong(u.key, u.value)
 		if strings.Contains(u.path, "namespaceSelector") {
 			value, has = w.NamespaceLabels[u.key]
 		}

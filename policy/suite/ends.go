@@ -235,9 +235,16 @@ func (c *Cluster) labelled(namespace, selector string) ([]Member, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%q: %w", namespace+"/"+selector, err)
 	}
+	terms, _ := s.Requirements()
 	var out []*identity.Workload
 	for _, w := range c.view.In(namespace) {
-		if s.Matches(labels.Set(w.NativeLabels())) {
+		own := w.NativeLabels()
+		for _, term := range terms {
+			if value, has := w.LabelAmong(term.Key(), term.ValuesUnsorted()...); has {
+				own[term.Key()] = value
+			}
+		}
+		if s.Matches(labels.Set(own)) {
 			out = append(out, w)
 		}
 	}

@@ -28,6 +28,7 @@ func Services(d *directory.Directory, namespace string) []api.Service {
 			Application: e.Application,
 			Workloads:   e.Workloads,
 			Fronts:      e.Fronts,
+			OtherNames:  e.OtherNames,
 			Sharers:     e.Sharers,
 		}
 		if e.Life == directory.BetweenRuns && d.View() != nil {
@@ -73,6 +74,7 @@ func Directory(rows []api.Service) *directory.Directory {
 				Application: row.Application,
 				Workloads:   row.Workloads,
 				Fronts:      row.Fronts,
+				OtherNames:  row.OtherNames,
 				Sharers:     row.Sharers,
 			})
 		}

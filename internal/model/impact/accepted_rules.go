@@ -5,7 +5,6 @@ import (
 	"strings"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/util/intstr"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
@@ -88,7 +87,7 @@ func onlyPeer(view *identity.View, namespace string, x reasons.Permission) (_ fl
 // onlyService returns the service whose running workloads a selector matches, if there is exactly one.
 func onlyService(view *identity.View, namespace string, selector *metav1.LabelSelector) (end flow.End, found bool) {
 	for _, w := range view.In(namespace) {
-		if !effect.Matches(selector, labels.Set(w.Labels).Lookup) {
+		if !effect.MatchesPod(selector, w, false) {
 			continue
 		}
 		if found && w.Service != end.Service {

@@ -95,6 +95,9 @@ func (cs *carriers) eachCandidate(w *identity.Workload, visit func(*carrier)) {
 				consider(requiredLabel{namespace, key, derived})
 			}
 		}
+		for key, value := range w.OtherLabels() {
+			consider(requiredLabel{namespace, key, value})
+		}
 		consider(requiredLabel{namespace: namespace})
 	}
 }

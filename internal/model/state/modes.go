@@ -92,6 +92,9 @@ func (m *Modes) lasting(s identity.Service, w *identity.Workload) Resolved {
 	if mode, set := m.Own[s]; set {
 		return Resolved{mode, FromService}
 	}
+	if mode, set := m.commandedByOtherName(s, w); set {
+		return Resolved{mode, FromService}
+	}
 	if mode, set := m.Own[m.Follows(s)]; set {
 		return Resolved{mode, FromApplication}
 	}
@@ -117,6 +120,9 @@ func (m *Modes) declared(s identity.Service, w *identity.Workload) Resolved {
 
 	labels := m.Labels[s.Namespace]
 	if mode, set := labels[s.Name]; set && s.Name != "" {
+		return Resolved{mode, FromAnnotation}
+	}
+	if mode, set := m.annotatedByOtherName(s, w); set {
 		return Resolved{mode, FromAnnotation}
 	}
 	out := Resolved{m.Configured(s.Namespace), FromConfig}
@@ -172,7 +178,9 @@ func (m *Modes) OwnOf(s identity.Service) *policy.Mode {
 func (m *Modes) isNamed(s identity.Service) bool {
 	_, byCommand := m.Own[s]
 	_, annotated := m.Labels[s.Namespace][s.Name]
-	return byCommand || annotated
+	_, byOtherCommand := m.commandedByOtherName(s, nil)
+	_, byOtherAnnotation := m.annotatedByOtherName(s, nil)
+	return byCommand || annotated || byOtherCommand || byOtherAnnotation
 }
 
 // enforcesIn reports whether any service of a namespace can be in mode enforce.

@@ -64,7 +64,7 @@ func NewUnreadable(key, text string, err error) Unreadable {
 func (u Unreadable) MaySelect(w *identity.Workload) bool {
 	return slices.ContainsFunc(u.subjects, func(s subject) bool {
 		for key, value := range s.Spec.PodSelector.MatchLabels {
-			if native, _ := w.Label(key); native != value && w.Labels[key] != value {
+			if native, _ := w.LabelAmong(key, value); native != value && w.Labels[key] != value {
 				return false
 			}
 		}

@@ -49,7 +49,7 @@ func (c *checker) withOverlaps(parties []*effect.Party) []*effect.Party {
 	}
 
 	for _, a := range pods {
-		matches := func(s *metav1.LabelSelector) bool { return effect.Matches(s, a.Workload.Label) }
+		matches := func(s *metav1.LabelSelector) bool { return effect.MatchesPod(s, a.Workload, true) }
 		if !slices.ContainsFunc(c.overriding, matches) {
 			continue
 		}

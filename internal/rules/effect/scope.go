@@ -61,11 +61,22 @@ func (n *namespace) matching(s scope) (out []*Party) {
 	return out
 }
 
-func (s scope) matchesLabels(pod *Party) bool {
-	if s.native {
-		return Matches(s.pods, pod.Workload.Label)
+func (s scope) matchesLabels(pod *Party) bool { return MatchesPod(s.pods, pod.Workload, s.native) }
+
+// MatchesPod reports whether a pod selector, which may be nil, matches a workload under any of its names. native means
+// that the selector sees derived labels.
+func MatchesPod(s *metav1.LabelSelector, w *identity.Workload, native bool) bool {
+	label := w.Label
+	if len(w.OtherNames()) > 0 {
+		label = lookup(w.NativeLabelsFor(s))
 	}
-	return Matches(s.pods, lookup(pod.Workload.Labels))
+	return Matches(s, func(key string) (string, bool) {
+		if !native && identity.IsDerivedLabel(key) {
+			value, has := w.Labels[key]
+			return value, has
+		}
+		return label(key)
+	})
 }
 
 // MaySelect reports whether a policy selects a pod, assuming that a cluster-wide one selects its namespace.

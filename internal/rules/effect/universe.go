@@ -180,6 +180,9 @@ func (u *Universe) addPod(n *namespace, p *Party) {
 	for key, value := range p.Workload.NativeLabels() {
 		index(key, value)
 	}
+	for key, value := range p.Workload.OtherLabels() {
+		index(key, value)
+	}
 	// A NetworkPolicy sees a pod's own label with the key of a derived one.
 	for key, value := range p.Workload.Labels {
 		if identity.IsDerivedLabel(key) {

@@ -17,6 +17,7 @@ import (
 type vocabulary struct {
 	view      *identity.View
 	keys      map[string]bool // of labels
+	values    map[string]bool // of labels
 	portNames map[string]bool
 	blocks    map[netip.Prefix]bool
 	lengths   []int // of the blocks, longest first
@@ -27,7 +28,13 @@ type vocabulary struct {
 var directions = []policy.Direction{policy.Ingress, policy.Egress}
 
 func newVocabulary(view *identity.View, sets []*policy.Set) *vocabulary {
-	v := &vocabulary{view: view, keys: map[string]bool{}, portNames: map[string]bool{}, blocks: map[netip.Prefix]bool{}}
+	v := &vocabulary{
+		view:      view,
+		keys:      map[string]bool{},
+		values:    map[string]bool{},
+		portNames: map[string]bool{},
+		blocks:    map[netip.Prefix]bool{},
+	}
 	seen := map[*policy.Policy]bool{}
 	for _, set := range sets {
 		for _, p := range slices.Concat(set.Policies(), set.Shadows()) {
@@ -80,11 +87,15 @@ func (v *vocabulary) addKeys(s *metav1.LabelSelector) {
 	if s == nil {
 		return
 	}
-	for key := range s.MatchLabels {
+	for key, value := range s.MatchLabels {
 		v.keys[key] = true
+		v.values[value] = true
 	}
 	for _, e := range s.MatchExpressions {
 		v.keys[e.Key] = true
+		for _, value := range e.Values {
+			v.values[value] = true
+		}
 	}
 }
 
@@ -100,6 +111,11 @@ func (v *vocabulary) addBlocks(blocks []netip.Prefix) {
 // signature is equal for the workloads of a service that no policy distinguishes.
 func (v *vocabulary) signature(w *identity.Workload) string {
 	parts := append(v.labelsOf(w.Labels), w.Service.String())
+	for key, value := range w.OtherLabels() {
+		if v.keys[key] && v.values[value] {
+			parts = append(parts, key+"="+value)
+		}
+	}
 	if v.lookups {
 		parts = append(parts, w.OpenLookups)
 	}

@@ -211,7 +211,7 @@ func (w *Writer) belongs(p *effect.Party, to *identity.Workload) bool {
 		r := w.View.Remembered(to.Service)
 		return r != nil && r.Successor == p.Workload.Service.Name
 	}
-	return effect.Matches(w.selectorsOf(to)[0], p.Workload.Label)
+	return effect.MatchesPod(w.selectorsOf(to)[0], p.Workload, true)
 }
 
 // matchesAny reports whether a rule of p matches a connection of a side, whatever other rules decide.

@@ -157,7 +157,7 @@ func (w *Writer) split(service *identity.Workload, shared, next *policy.Policy) 
 // excluding returns selectors that may match what a shared one does, without a service.
 func excluding(shared metav1.LabelSelector, own *metav1.LabelSelector, service *identity.Workload) (out []metav1.LabelSelector) {
 	for i, e := range shared.MatchExpressions {
-		if value, _ := service.Label(e.Key); e.Operator == metav1.LabelSelectorOpIn && len(e.Values) > 1 {
+		if value, _ := service.LabelAmong(e.Key, e.Values...); e.Operator == metav1.LabelSelectorOpIn && len(e.Values) > 1 {
 			s := shared.DeepCopy()
 			s.MatchExpressions[i].Values = slices.DeleteFunc(s.MatchExpressions[i].Values, func(v string) bool { return v == value })
 			out = append(out, *s)

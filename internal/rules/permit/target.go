@@ -60,7 +60,9 @@ func (w *Writer) selectsOnly(p *policy.Policy, workload *identity.Workload) bool
 			required[e.Key] = e.Values[0]
 		}
 	}
-	namesService := slices.Contains(slices.Collect(maps.Values(required)), identity.LabelValue(workload.Service.Name))
+	values := slices.Collect(maps.Values(required))
+	isRequired := func(name string) bool { return slices.Contains(values, identity.LabelValue(name)) }
+	namesService := isRequired(workload.Service.Name) || slices.ContainsFunc(workload.OtherNames(), isRequired)
 	return namesService || effect.Matches(w.selectorsOf(workload)[0], labels.Set(required).Lookup)
 }
 

@@ -222,7 +222,7 @@ func (h *Handler) identityOf(cand *candidate) *identity.Workload {
 	}
 	r := store.Workload{Namespace: cand.row.Namespace, Name: cand.row.Name}
 	h.nameByRuntime(&r, api.CNIRequest{}, cand.Found)
-	return &identity.Workload{
+	return identity.WithOtherNames(identity.Workload{
 		ID:              cand.ID,
 		Namespace:       r.Namespace,
 		Name:            r.Name,
@@ -231,7 +231,7 @@ func (h *Handler) identityOf(cand *candidate) *identity.Workload {
 		Addrs:           cand.Addrs,
 		NamespaceLabels: identity.Labels{"kubernetes.io/metadata.name": r.Namespace},
 		Service:         identity.ServiceOfPod(r.Namespace, r.Name, identity.Owner{}, r.RuntimeLabels, h.cfg.LabelOrder),
-	}
+	})
 }
 
 // adoptHarmless adopts the containers that need no confirmation and keeps the others for the status.
