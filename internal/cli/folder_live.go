@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/patch"
 	"github.com/bulkhead-firewall/bulkhead/internal/policytools/folder"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/policytext"
 	"github.com/bulkhead-firewall/bulkhead/policy"
@@ -133,4 +134,18 @@ func (env *Env) printEdits(edits []api.PolicyText) {
 	for _, e := range edits {
 		folder.PrintDiff(env.Err, policy.Key(e.PolicyName).String(), []byte(e.Before), []byte(e.After))
 	}
+}
+
+// PoliciesIn returns the policies of the files of a request, in the namespaces that they will get. It returns none if a
+// file is invalid, which the request reports.
+func (env *Env) PoliciesIn(files []api.File) []policy.Policy {
+	read := &api.Folder{Files: files}
+	if env.Kube != nil {
+		read.Namespace = env.defaultNamespace()
+	}
+	parsed, err := patch.ParseFolder(read)
+	if err != nil {
+		return nil
+	}
+	return parsed.Policies
 }

@@ -55,6 +55,9 @@ manages is not changed: the command prints a patch to commit and exits with 3.`,
 					c.Request.Files, err = a.ReadPolicies(paths)
 				}
 			}
+			if err == nil && !c.Request.Shadow && !c.Request.Prune { // pruning leaves only what the files have
+				err = a.keepRestrictions(cmd.Context(), &c.Request)
+			}
 			if err != nil {
 				return err
 			}

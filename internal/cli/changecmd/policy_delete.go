@@ -24,13 +24,13 @@ on recorded connections and asks for confirmation. Without a terminal, --yes is 
 				return cli.Usage(cmd, "%s: no policy named, want [KIND/][NAMESPACE/]NAME or -f FILE", cmd.CommandPath())
 			}
 			var err error
-			if len(args) > 0 {
-				if c.Request.Names, err = a.named(cmd, args, c.Request.Shadow); err != nil {
+			if len(paths) > 0 {
+				if c.Request.Files, err = a.ReadPolicies(paths); err != nil {
 					return err
 				}
 			}
-			if len(paths) > 0 {
-				if c.Request.Files, err = a.ReadPolicies(paths); err != nil {
+			if len(args) > 0 {
+				if err := a.addDeletions(cmd, args, &c.Request); err != nil {
 					return err
 				}
 			}
@@ -42,6 +42,29 @@ on recorded connections and asks for confirmation. Without a terminal, --yes is 
 	c.Flags(cmd)
 	cmd.Flags().BoolVar(&c.Request.Shadow, "shadow", false, "delete only shadow policies")
 	return cmd
+}
+
+// addDeletions adds the policies that some arguments name to a request. SERVICE-lookups may also name the list in the
+// own policy of a service.
+func (a *app) addDeletions(cmd *cobra.Command, args []string, r *api.ApplyRequest) error {
+	all, err := a.Client().Policies(cmd.Context())
+	if err != nil {
+		return err
+	}
+	var names []string
+	var owners []restricted
+	for _, arg := range args {
+		if owner, _ := findList(all, arg); owner != nil && !r.Shadow && len(r.Files) == 0 {
+			owners = append(owners, *owner)
+		} else {
+			names = append(names, arg)
+		}
+	}
+
+	if r.Names, err = a.named(cmd, names, r.Shadow); err != nil || len(owners) == 0 {
+		return err
+	}
+	return deleteLists(r, all, owners)
 }
 
 // named resolves the arguments to full policy names before anything is deleted.

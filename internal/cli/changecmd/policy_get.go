@@ -38,6 +38,10 @@ func (a *app) policyGet() *cobra.Command {
 				return err
 			}
 			if len(args) == 1 {
+				if owner, list := findList(all, args[0]); owner != nil {
+					a.Warn("this list is a part of %s", owner.parsed.Key())
+					all = append(all, list)
+				}
 				p, err := a.findPolicy(cmd.Context(), all, args[0])
 				if err != nil {
 					return err

@@ -252,6 +252,7 @@ func (s *scene) executeWith(in io.Reader, onTerminal bool, out io.Writer, args [
 	root.AddCommand(protect.Command(env), changecmd.Allow(env), changecmd.Deny(env), changecmd.Undo(env), changecmd.Mode(env))
 	policies := &cobra.Command{Use: "policy"}
 	policies.AddCommand(policycmd.Simulate(env), changecmd.PolicyGenerate(env), changecmd.PolicyApply(env), changecmd.PolicyPromote(env))
+	policies.AddCommand(changecmd.PolicyGet(env), changecmd.PolicyDelete(env))
 	policycmd.AddFileCommands(policies, env)
 	root.AddCommand(policies, trafficcmd.Review(env))
 	cli.Namespaced(root, "protect")

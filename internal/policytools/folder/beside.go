@@ -28,7 +28,7 @@ func NeighboursOf(dir string, folder *api.Folder, list []api.Policy) (out Neighb
 	others, err := outside(dir, folder, list)
 	for _, other := range others {
 		p, _ := policytext.Parse(other.After) // an invalid policy has nothing worth keeping
-		if p != nil && !policytext.IsSeparate(p) && (p.Kind == policy.KindPolicy || p.Kind == policy.KindNetworkPolicy) {
+		if p != nil && !isAdoptable(p) && (p.Kind == policy.KindPolicy || p.Kind == policy.KindNetworkPolicy) {
 			out = append(out, Neighbour{other, p})
 		}
 	}

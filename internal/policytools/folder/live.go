@@ -9,6 +9,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/patch"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
+	"github.com/bulkhead-firewall/bulkhead/internal/rules/permit"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/policytext"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -72,14 +73,19 @@ func outside(dir string, folder *api.Folder, list []api.Policy) (out []LivePolic
 
 func servicesOf(p api.Policy) []string { return slices.Concat(p.Selects, p.Stopped) }
 
+// isAdoptable reports whether p, which may be nil, is a policy that commands add beside those of a service.
+func isAdoptable(p *policy.Policy) bool {
+	return policytext.IsSeparate(p) || permit.IsLookupPolicy(p) && strings.HasSuffix(p.Name, "-lookups")
+}
+
 // adoptable returns the file for an active policy, without the metadata of other tools. It is empty unless the policy is a
 // separate one with a lasting effect.
 func adoptable(text string, now time.Time) (string, error) {
-	if !strings.Contains(text, policytext.SeparateAnnotation) {
+	if !strings.Contains(text, policytext.SeparateAnnotation) && !strings.Contains(text, "lookups") {
 		return "", nil // saves parsing it
 	}
 	p, _ := policytext.Parse(text) // an invalid policy has nothing worth keeping
-	if !policytext.IsSeparate(p) {
+	if !isAdoptable(p) {
 		return "", nil
 	}
 

@@ -21,8 +21,8 @@ import (
 )
 
 // LookupPolicy returns the policy that restricts the lookups of one service. It is separate from the service's other
-// rules, because a daemon of v0.5.0 ignores the permissions of a policy that has spec.lookups. Without a selector, it
-// selects the service by its name.
+// rules, because a file may replace those, and a daemon of v0.5.0 ignores the permissions of a policy that has
+// spec.lookups. Without a selector, it selects the service by its name.
 func LookupPolicy(s identity.Service, selector *metav1.LabelSelector, names []string) policy.Policy {
 	const maxLength = 200
 	name := strings.Trim(notInLookupPolicyName.ReplaceAllString(strings.ToLower(s.Name), "-"), "-")
@@ -42,12 +42,6 @@ func LookupPolicy(s identity.Service, selector *metav1.LabelSelector, names []st
 }
 
 var notInLookupPolicyName = regexp.MustCompile(`[^a-z0-9-]+`)
-
-// WithLookups returns the text of a service's own policy with a list of lookups.
-func WithLookups(own policy.Policy, text string, list *policy.Lookups) (string, error) {
-	own.Spec.Lookups = list
-	return policytext.Rewrite(text, own)
-}
 
 // IsLookupPolicy reports whether p, which may be nil, does nothing but list lookups.
 func IsLookupPolicy(p *policy.Policy) bool {
