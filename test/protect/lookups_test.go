@@ -239,6 +239,9 @@ func TestProtectRestrictsLookups(t *testing.T) {
 	if text := s.run(0, "bulkhead review"); strings.Contains(text, " lookup\n") {
 		t.Errorf("got %s, want no lookup: one name is allowed, and the other refused", text)
 	}
+	if names := strings.Fields(s.run(0, "bulkhead policy get -o name")); len(names) != 2 {
+		t.Errorf("got the policies %q, want one for each service", names)
+	}
 	s.run(0, "bulkhead policy get shop/db-lookups -o json", `"shop/db"`)
 	s.run(0, "bulkhead exposure shop/db", "can look up _ldap._tcp.corp.example")
 	s.run(3, "bulkhead deny shop/db api.vendor.example lookup", "allowed by shop/db egress")

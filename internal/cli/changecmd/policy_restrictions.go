@@ -7,6 +7,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/change"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/rollout"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/permit"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/policytext"
@@ -130,7 +131,7 @@ func (a *app) shadowOfStep(ctx context.Context, x restricted, restriction permit
 				return shadow, nil
 			}
 		}
-		if len(row.Files) > 0 {
+		if len(row.Files) > 0 && !strings.HasPrefix(g.Message, rollout.Signature) {
 			return nil, nil
 		}
 	}

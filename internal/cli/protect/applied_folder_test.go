@@ -27,6 +27,7 @@ func newDeployedShop(t *testing.T) (s *scene, dir, deploy string) {
 	dir = t.TempDir()
 	deploy = "policy apply --yes -f " + dir
 	s.command("policy generate -n shop --out " + dir)
+	s.command("policy delete shop/db --yes") // an identical file would change nothing
 	s.command(deploy)
 	return s, dir, deploy
 }
@@ -49,7 +50,7 @@ func (s *scene) editDB(edit func(*policy.Policy), shadows ...api.PolicyName) {
 
 func withList(p *policy.Policy) { p.Spec.Lookups = &policy.Lookups{Names: []string{"updates.example"}} }
 
-// mergeList activates the list of shop/db as release v0.8.0 did.
+// mergeList activates the list of shop/db in its own policy, as release v0.8.0 did although that came from a file.
 func (s *scene) mergeList() {
 	_, _ = s.run("", "shop/db", "--lookups", "--yes") // a step remains
 	s.editDB(withList, api.PolicyName{Kind: policy.KindPolicy, Namespace: "shop", Name: "db-lookups"})
@@ -61,6 +62,30 @@ func (s *scene) expectLookup(when, name string, want bool) {
 	if got, reason := s.Desired.Snapshot().Policies.Set.LookupsIn(view, view.Workload("shop/db")).Decide(name); got != want {
 		s.t.Errorf("%s: the lookup of %s is allowed: %t (%s)", when, name, got, reason)
 	}
+}
+
+// A list joins the own policy of its service only if that has no file. If a file appears later, the list moves out.
+func TestListJoinsOnlyAPolicyWithoutAFile(t *testing.T) {
+	isSeparate := func(s *scene) bool {
+		return s.Desired.Snapshot().Policies.Set.Find(policy.Key{Kind: policy.KindPolicy, Namespace: "shop", Name: "db-lookups"}) != nil
+	}
+	s, _, _ := newDeployedShop(t)
+	s.takeOptional("--lookups")
+	if !isSeparate(s) {
+		t.Error("the list has joined a policy from a file")
+	}
+
+	s = newScrapedShop(t)
+	s.lookedUp = map[string][]string{"shop/db": {"updates.example"}}
+	dir := t.TempDir()
+	s.command("policy generate -n shop --out " + dir)
+	s.takeOptional("--lookups")
+	if isSeparate(s) {
+		t.Error("the service has two policies, although only protect has written them")
+	}
+	s.command("policy apply --yes -f " + dir)
+	s.expectLookup("after the first file", "updates.example", true)
+	s.expectLookup("after the first file", "secret.example", false)
 }
 
 func TestListOutlastsTheFolder(t *testing.T) {

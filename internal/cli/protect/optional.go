@@ -76,7 +76,7 @@ func (r *run) planOptional(ctx context.Context, action rollout.Action) (plan rol
 	}
 	seen, err := r.env.RawClient().Lookups(ctx)
 	if err == nil {
-		plan, err = r.PlanLookups(&now, seen)
+		plan, err = r.PlanLookups(ctx, &now, seen)
 	}
 	return plan, "", err
 }

@@ -14,6 +14,8 @@ type owners struct {
 	env      *cli.Env
 	folder   *patch.Folder       // nil without an output directory
 	editable map[policy.Key]bool // the answers so far
+
+	withoutFile map[string]bool // see [owners.HasNoFile]; nil until it is needed
 }
 
 func newOwners(env *cli.Env, out string) (*owners, error) {

@@ -2,8 +2,10 @@ package rollout
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"maps"
+	"reflect"
 	"slices"
 	"strings"
 
@@ -11,14 +13,18 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/permit"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/terminal"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
+// Signature begins the message of each change that a step makes, by which the history tells it from a user's files.
+const Signature = "bulkhead protect"
+
 // PlanLookups plans the next step toward restricted DNS lookups for the enforced services of the run: a shadow with the
 // names that each has looked up or, once all have one, its promotion. It also says why other services cannot take it.
-func (r *Run) PlanLookups(now *Facts, seen api.Lookups) (plan Plan, _ error) {
+func (r *Run) PlanLookups(ctx context.Context, now *Facts, seen api.Lookups) (plan Plan, _ error) {
 	try := &Step{Action: TryLookups, State: Planned, Change: Change{Shadow: true}}
 	restrict := &Step{Action: RestrictLookups, State: Planned, Risks: []string{
 		"a name that was not looked up yet will get NXDOMAIN; clients cache addresses, so first restart each service and run its jobs",
@@ -54,10 +60,14 @@ func (r *Run) PlanLookups(now *Facts, seen api.Lookups) (plan Plan, _ error) {
 		p.Spec.Lookups = &policy.Lookups{Names: names}
 
 		step := try
+		var own *ActivePolicy
 		if shadow != nil {
 			step = restrict
 		}
-		if err := r.addLookups(step, row.Service, p, shadow); err != nil {
+		if shadow != nil && len(seen.Missing) == 0 { // a node of v0.5.0 reports no lookups; see [permit.LookupPolicy]
+			own = r.homeOfList(ctx, now, row.Service, shadow)
+		}
+		if err := r.addLookups(step, row.Service, p, shadow, own); err != nil {
 			return plan, err
 		}
 	}
@@ -142,8 +152,28 @@ func (f *Facts) noteListsByName(plan *Plan, service identity.Service) {
 	}
 }
 
-// addLookups adds the list of one service to a step. shadow is its tried version, if there is one.
-func (r *Run) addLookups(step *Step, service string, p policy.Policy, shadow *ActivePolicy) error {
+// homeOfList returns the own policy of a service that a live step can give the list of a shadow, or nil. A policy that
+// may come from a file never gets it, because applying that file again would end the restriction.
+func (r *Run) homeOfList(ctx context.Context, now *Facts, service string, shadow *ActivePolicy) *ActivePolicy {
+	if r.Opts.Out != "" || (shadow.Source != state.SourceAPI && shadow.Source != state.SourceKubernetes) {
+		return nil
+	}
+	for _, p := range now.Own(service) {
+		if !p.exclusive() || p.Kind != policy.KindPolicy || p.Source != shadow.Source || p.parsed.Spec.Lookups != nil {
+			continue
+		}
+		sameWorkloads := reflect.DeepEqual(p.parsed.Spec.PodSelector, shadow.parsed.Spec.PodSelector)
+		isTried := func(x ActivePolicy) bool { return x.Shadow() && x.Key() == p.Key() } // its promotion would drop the list
+		if sameWorkloads && !slices.ContainsFunc(now.Policies, isTried) && r.Owners.HasNoFile(ctx, p.Key()) {
+			return &p
+		}
+	}
+	return nil
+}
+
+// addLookups adds the list of one service to a step. shadow is its tried version, if there is one. The list goes into the
+// policy own, unless that is nil.
+func (r *Run) addLookups(step *Step, service string, p policy.Policy, shadow, own *ActivePolicy) error {
 	p.Shadow = true
 	tried, triedErr := policy.Marshal(p)
 	p.Shadow = false
@@ -165,6 +195,13 @@ func (r *Run) addLookups(step *Step, service string, p policy.Policy, shadow *Ac
 	}
 	if r.Opts.Out != "" { // in a file, the policy itself says that it is a shadow
 		d.Edit = &edit
+	}
+	if own != nil {
+		text, err := permit.WithLookups(*own.parsed, own.YAML, p.Spec.Lookups)
+		if err != nil {
+			return err
+		}
+		d = Edited(api.PolicyText{PolicyName: own.storedName(), Before: own.YAML, After: text})
 	}
 	step.Change.Docs = append(step.Change.Docs, d)
 	step.Services = append(step.Services, service)

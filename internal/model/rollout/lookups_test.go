@@ -1,12 +1,14 @@
 package rollout
 
 import (
+	"context"
 	"fmt"
 	"strings"
 	"testing"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/proposal"
+	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
 func numberedNames(format string, n int) (out []string) {
@@ -57,7 +59,7 @@ func TestPlanLookups(t *testing.T) {
 			r.Opts.Answers["lookups:shop/web"] = c.answer
 		}
 		c.row.Service, c.row.StartSeen = "shop/web", true
-		plan, err := r.PlanLookups(now, api.Lookups{Services: []api.ServiceLookups{c.row}})
+		plan, err := r.PlanLookups(t.Context(), now, api.Lookups{Services: []api.ServiceLookups{c.row}})
 
 		got := fmt.Sprintln(err)
 		for _, step := range plan.Steps {
@@ -77,25 +79,43 @@ func TestPlanLookups(t *testing.T) {
 	}
 }
 
-// The service's own policy may come from a file, which would replace the list.
-func TestListStaysSeparate(t *testing.T) {
-	const head = "apiVersion: bulkhead.dev/v1alpha1\nkind: Policy\nmetadata: {name: %s, namespace: shop}\nspec: {podSelector: {matchLabels: {app: web}}, %s}"
-	now := &Facts{Modes: []api.ServiceMode{{Service: "shop/web", Mode: enforceMode}}}
-	add := func(name, mode, spec string, types ...string) {
-		text := fmt.Sprintf(head, name, spec)
-		now.add(api.Policy{Kind: "Policy", Namespace: "shop", Name: name, Mode: mode, Source: "api", YAML: text, Selects: []string{"shop/web"}, Types: types}, ParseOne(text))
-	}
-	add("web", "enforce", "policyTypes: [Egress]", "Egress")
-	add("web-lookups", "shadow", "isolate: false, lookups: {names: [a.example]}")
+// liveOwners knows whether policies come from files.
+type liveOwners struct {
+	Owners
+	fromFile bool
+}
 
-	r := &Run{Facts: now, Opts: &Options{Selects: func(string) bool { return true }}}
-	plan, err := r.PlanLookups(now, api.Lookups{Services: []api.ServiceLookups{{Service: "shop/web", StartSeen: true}}})
-	if err != nil || len(plan.Steps) != 1 {
-		t.Fatalf("got %+v, %v; want one step", plan, err)
-	}
-	step := plan.Steps[0]
-	if docs := step.Change.Docs; len(docs) != 1 || docs[0].Key.Name != "web-lookups" || !strings.Contains(docs[0].Text, "a.example") || len(step.Shadows) != 1 {
-		t.Errorf("got %+v, want the list in web-lookups instead of its shadow", step)
+func (o liveOwners) HasNoFile(context.Context, policy.Key) bool { return !o.fromFile }
+
+func TestListJoinsTheOwnPolicy(t *testing.T) {
+	const head = "apiVersion: bulkhead.dev/v1alpha1\nkind: Policy\nmetadata: {name: %s, namespace: shop}\nspec: {podSelector: {matchLabels: {app: web}}, %s}"
+	for _, c := range []struct {
+		name, out, want string
+		fromFile        bool
+		missing         []api.MissingNode
+	}{
+		{name: "a live step", want: "web"},
+		{name: "a folder", out: "files", want: "web-lookups"},
+		{name: "an applied file", fromFile: true, want: "web-lookups"},
+		{name: "a node of v0.5.0", missing: []api.MissingNode{{Node: "old"}}, want: "web-lookups"},
+	} {
+		now := &Facts{Modes: []api.ServiceMode{{Service: "shop/web", Mode: enforceMode}}}
+		add := func(name, mode, spec string, types ...string) {
+			text := fmt.Sprintf(head, name, spec)
+			now.add(api.Policy{Kind: "Policy", Namespace: "shop", Name: name, Mode: mode, Source: "api", YAML: text, Selects: []string{"shop/web"}, Types: types}, ParseOne(text))
+		}
+		add("web", "enforce", "policyTypes: [Egress]", "Egress")
+		add("web-lookups", "shadow", "isolate: false, lookups: {names: [a.example]}")
+
+		r := &Run{Facts: now, Owners: liveOwners{fromFile: c.fromFile}, Opts: &Options{Out: c.out, Selects: func(string) bool { return true }}}
+		r.Opts.Accept = []string{RiskIncomplete}
+		plan, err := r.PlanLookups(t.Context(), now, api.Lookups{Services: []api.ServiceLookups{{Service: "shop/web", StartSeen: true}}, Missing: c.missing})
+		if err != nil || len(plan.Steps) != 1 {
+			t.Fatalf("%s: got %+v, %v; want one step", c.name, plan, err)
+		}
+		if d := plan.Steps[0].Change.Docs[0]; d.Key.Name != c.want || !strings.Contains(d.Text, "a.example") || len(plan.Steps[0].Shadows) != 1 {
+			t.Errorf("%s: got %+v, want the list in %s instead of its shadow", c.name, plan.Steps[0], c.want)
+		}
 	}
 }
 

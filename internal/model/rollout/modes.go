@@ -21,6 +21,8 @@ import (
 type Owners interface {
 	// Editable reports whether a policy is in the output directory or, without one, whether a live edit would last.
 	Editable(context.Context, policy.Key) bool
+	// HasNoFile reports whether only commands are known to have written a policy, so that no file will replace it.
+	HasNoFile(context.Context, policy.Key) bool
 	// ManagerOf returns the tool that would revert a mode of a Namespace, or "".
 	ManagerOf(context.Context, api.ModeLabel) string
 }

@@ -34,7 +34,7 @@ type Change struct {
 
 // Request returns the request that applies the change.
 func (c Change) Request() api.ApplyRequest {
-	r := api.ApplyRequest{Shadow: c.Shadow, Message: "bulkhead protect"}
+	r := api.ApplyRequest{Shadow: c.Shadow, Message: Signature}
 	if len(c.Deletes) > 0 {
 		r.Do = api.DoDelete
 		r.Names = c.Deletes

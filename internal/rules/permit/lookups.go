@@ -43,6 +43,12 @@ func LookupPolicy(s identity.Service, selector *metav1.LabelSelector, names []st
 
 var notInLookupPolicyName = regexp.MustCompile(`[^a-z0-9-]+`)
 
+// WithLookups returns the text of a service's own policy with a list of lookups.
+func WithLookups(own policy.Policy, text string, list *policy.Lookups) (string, error) {
+	own.Spec.Lookups = list
+	return policytext.Rewrite(text, own)
+}
+
 // IsLookupPolicy reports whether p, which may be nil, does nothing but list lookups.
 func IsLookupPolicy(p *policy.Policy) bool {
 	if p == nil || p.Spec.Lookups == nil || p.Kind != policy.KindPolicy {

@@ -22,7 +22,7 @@ type Restriction struct {
 	Separate func(service string, active, file, shadow *policy.Policy) policy.Policy
 }
 
-// Restrictions are all values of [Restriction]. Only release v0.8.0 wrote lists of lookups into the services' own policies.
+// Restrictions are all values of [Restriction].
 var Restrictions = []Restriction{{
 	Field: "lookups",
 	In:    func(p *policy.Policy) bool { return p.Spec.Lookups != nil },
