@@ -84,12 +84,12 @@ func (a *app) keepRestrictions(ctx context.Context, r *api.ApplyRequest) error {
 				continue
 			}
 			p.Name = policytext.FreeName(p.Key(), isTaken)
-			text, err := policytext.Rewrite("", p)
+			text, err := policy.Marshal(p)
 			if err != nil {
 				return err
 			}
 			files[p.Key()] = &p
-			r.Files = append(r.Files, change.FileOf(api.PolicyText{PolicyName: api.PolicyName(p.Key()), After: text}))
+			r.Files = append(r.Files, change.FileOf(api.PolicyText{PolicyName: api.PolicyName(p.Key()), After: string(text)}))
 			a.Warn("protect has written %s into %s, whose file lacks that field, so this change moves it to %s; to end that restriction afterwards: %s",
 				restriction.Field, x.parsed.Key(), p.Key(), command.Delete(p.Namespace+"/"+p.Name))
 		}
@@ -171,12 +171,12 @@ func findList(all []api.Policy, name string) (*restricted, api.Policy) {
 		list := permit.ListIn(x.service, x.parsed)
 		own := x.row
 		own.Name = list.Name
-		text, err := policytext.Rewrite("", list)
+		text, err := policy.Marshal(list)
 		if err != nil || !hasName(own, name) {
 			continue
 		}
 
-		own.YAML = text
+		own.YAML = string(text)
 		own.Types, own.Stats, own.Expires, own.Expired = []string{}, nil, nil, nil
 		row = own
 		owners = append(owners, x)
