@@ -19,6 +19,9 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
+// Signature begins the message of each change that a step makes, by which the history tells it from a user's files.
+const Signature = "bulkhead protect"
+
 // PlanLookups plans the next step toward restricted DNS lookups for the enforced services of the run: a shadow with the
 // names that each has looked up or, once all have one, its promotion. It also says why other services cannot take it.
 func (r *Run) PlanLookups(ctx context.Context, now *Facts, seen api.Lookups) (plan Plan, _ error) {
@@ -149,7 +152,8 @@ func (f *Facts) noteListsByName(plan *Plan, service identity.Service) {
 	}
 }
 
-// homeOfList returns the own policy of a service that a live step can give the list of a shadow, or nil.
+// homeOfList returns the own policy of a service that a live step can give the list of a shadow, or nil. A policy that
+// may come from a file never gets it, because applying that file again would end the restriction.
 func (r *Run) homeOfList(ctx context.Context, now *Facts, service string, shadow *ActivePolicy) *ActivePolicy {
 	if r.Opts.Out != "" || (shadow.Source != state.SourceAPI && shadow.Source != state.SourceKubernetes) {
 		return nil
@@ -160,7 +164,7 @@ func (r *Run) homeOfList(ctx context.Context, now *Facts, service string, shadow
 		}
 		sameWorkloads := reflect.DeepEqual(p.parsed.Spec.PodSelector, shadow.parsed.Spec.PodSelector)
 		isTried := func(x ActivePolicy) bool { return x.Shadow() && x.Key() == p.Key() } // its promotion would drop the list
-		if sameWorkloads && !slices.ContainsFunc(now.Policies, isTried) && r.Owners.Editable(ctx, p.Key()) {
+		if sameWorkloads && !slices.ContainsFunc(now.Policies, isTried) && r.Owners.HasNoFile(ctx, p.Key()) {
 			return &p
 		}
 	}

@@ -79,24 +79,24 @@ func TestPlanLookups(t *testing.T) {
 	}
 }
 
-// liveOwners lets a run edit policies unless a controller manages them.
+// liveOwners knows whether policies come from files.
 type liveOwners struct {
 	Owners
-	managed bool
+	fromFile bool
 }
 
-func (o liveOwners) Editable(context.Context, policy.Key) bool { return !o.managed }
+func (o liveOwners) HasNoFile(context.Context, policy.Key) bool { return !o.fromFile }
 
 func TestListJoinsTheOwnPolicy(t *testing.T) {
 	const head = "apiVersion: bulkhead.dev/v1alpha1\nkind: Policy\nmetadata: {name: %s, namespace: shop}\nspec: {podSelector: {matchLabels: {app: web}}, %s}"
 	for _, c := range []struct {
 		name, out, want string
-		managed         bool
+		fromFile        bool
 		missing         []api.MissingNode
 	}{
 		{name: "a live step", want: "web"},
 		{name: "a folder", out: "files", want: "web-lookups"},
-		{name: "a controller", managed: true, want: "web-lookups"},
+		{name: "an applied file", fromFile: true, want: "web-lookups"},
 		{name: "a node of v0.5.0", missing: []api.MissingNode{{Node: "old"}}, want: "web-lookups"},
 	} {
 		now := &Facts{Modes: []api.ServiceMode{{Service: "shop/web", Mode: enforceMode}}}
@@ -107,7 +107,7 @@ func TestListJoinsTheOwnPolicy(t *testing.T) {
 		add("web", "enforce", "policyTypes: [Egress]", "Egress")
 		add("web-lookups", "shadow", "isolate: false, lookups: {names: [a.example]}")
 
-		r := &Run{Facts: now, Owners: liveOwners{managed: c.managed}, Opts: &Options{Out: c.out, Selects: func(string) bool { return true }}}
+		r := &Run{Facts: now, Owners: liveOwners{fromFile: c.fromFile}, Opts: &Options{Out: c.out, Selects: func(string) bool { return true }}}
 		r.Opts.Accept = []string{RiskIncomplete}
 		plan, err := r.PlanLookups(t.Context(), now, api.Lookups{Services: []api.ServiceLookups{{Service: "shop/web", StartSeen: true}}, Missing: c.missing})
 		if err != nil || len(plan.Steps) != 1 {
