@@ -17,8 +17,8 @@ DEADCODE   := golang.org/x/tools/cmd/deadcode@v0.48.0
 EXHAUSTIVE := github.com/nishanths/exhaustive/cmd/exhaustive@v0.13.0
 # All build tags, so that the tests of the long evaluations are linted too.
 LINT_TAGS  := grpcnotrace,clickhouse,compose,docker,e2e,faults,man,nomad,nri,resolvers,rollback,stories,threenodes,upgrade
-# The previous release, for `make upgrade` and `make rollback`. OLD_BIN=DIR supplies its programs instead of Git's history.
-PREVIOUS   ?= 304ab9ee
+# The previous release, for `make upgrade`, `make compare` and `make rollback`. OLD_BIN=DIR supplies its programs instead of Git's history.
+PREVIOUS   ?= e50208ca
 PREVIOUS_BIN   = $(abspath $(or $(OLD_BIN),.cache/$(PREVIOUS)))
 BUILD_PREVIOUS = $(if $(OLD_BIN),,scripts/build-release.sh $(PREVIOUS) $(PREVIOUS_BIN))
 FUZZTIME   ?= 20s
@@ -28,7 +28,7 @@ SEED       ?=
 CHAINS     ?= bandwidth calico kata
 export KUBE_BIN ?= $(CURDIR)/.cache/kube/bin
 
-.PHONY: help quick build tools web docs screenshots test test-system test-programs test-platforms slow bench bench-policy bench-cluster bench-scale bench-kube e2e upgrade protect probe transitions history clickhouse docker compose limits race nomad resolvers engines kernels eval daytwo timelapse attack lint demo cover fuzz netpol soak stories rollback age release clean
+.PHONY: help quick build tools web docs screenshots test test-system test-programs test-platforms slow bench bench-policy bench-cluster bench-scale bench-kube e2e upgrade compare protect probe transitions history clickhouse docker compose limits race nomad resolvers engines kernels eval daytwo timelapse attack lint demo cover fuzz netpol soak stories rollback age release clean
 
 # The targets for everyday work. `make help` lists them first, and all others as evaluations and upkeep.
 EVERYDAY := build quick test race test-system lint docs web demo release clean
@@ -58,7 +58,7 @@ web: ## type-check, lint and test the map, and build it into web/dist, which is 
 docs: ## regenerate the generated parts of the manual
 	@scripts/need.sh build
 	@go test -count=1 -p 1 -run 'Reference$$|TestLimits$$' ./test/structure ./alert ./cmd/bulkhead ./cmd/bulkhead-cni ./cmd/bulkhead-lab \
-	  ./daemon ./firewall ./internal/node/platform/config ./policy/lint ./test/manual -update
+	  ./daemon ./firewall ./internal/node/platform/config ./policy/lint ./test/manual ./test/story -update
 
 screenshots: ## regenerate the pictures of `bulkhead ui` in docs/ from the demo's shop; FLAGS="-to DIR -width 1920 -height 1080" (root)
 	@scripts/need.sh test-system
@@ -179,7 +179,7 @@ e2e: ## upstream's NetworkPolicy and ClusterNetworkPolicy suites on real cluster
 	@test/kube/build.sh $(KUBE_BIN)
 	@test/kube/e2e.sh $(KINDS)
 
-upgrade: ## an upgrade from the previous release under traffic on every path, and its scripts; PREVIOUS=COMMIT or OLD_BIN=DIR (root)
+upgrade: ## an upgrade from the previous release under traffic on every path, and then `make compare`; PREVIOUS=COMMIT or OLD_BIN=DIR (root)
 	@scripts/need.sh test
 	@$(MAKE) --no-print-directory -s tools
 	@$(BUILD_PREVIOUS)
@@ -187,9 +187,16 @@ upgrade: ## an upgrade from the previous release under traffic on every path, an
 	  -old $(PREVIOUS_BIN)
 	BULKHEAD_REQUIRE_ROOT=1 BULKHEAD_BIN=$(BIN) BULKHEAD_OLD_BIN=$(PREVIOUS_BIN) \
 	  go test -tags grpcnotrace,upgrade ./test/cluster -run TestMixedReleases -count=1
+	@$(MAKE) --no-print-directory compare
+
+compare: ## the previous release and this code play the same stories: scripts, fixed ones, and generated ones for BUDGET (10m); RUN=scripts, STORY=FILE, SEED=N, PREVIOUS, OLD_BIN (root)
+	@scripts/need.sh engines
+	@$(MAKE) --no-print-directory -s build
+	@$(BUILD_PREVIOUS)
 	@test/kube/programs.sh $(KUBE_BIN)
-	BULKHEAD_REQUIRE_ROOT=1 BULKHEAD_BIN=$(BIN) BULKHEAD_OLD_BIN=$(PREVIOUS_BIN) \
-	  go test -tags grpcnotrace,upgrade ./test/story -run TestScriptsKeepWorking -count=1 -timeout 30m
+	BULKHEAD_REQUIRE_ROOT=1 BULKHEAD_BIN=$(BIN) BULKHEAD_OLD_BIN=$(PREVIOUS_BIN) BULKHEAD_SEED=$(or $(SEED),new) \
+	  go test -tags grpcnotrace,stories,upgrade ./test/story -run 'TestReleasesAgree/$(RUN)' -count=1 -timeout 0 -v \
+	  -budget $(BUDGET) -platforms '$(PLATFORMS)' -story '$(abspath $(STORY))' $(FLAGS) | grep --line-buffered -vE '^ *(=== (RUN|PAUSE|CONT)|--- PASS)'
 
 docker: ## the .deb and a Compose estate on a systemd host: learning, enforcement, redeploy, restarts, outages, removal, an upgrade from v0.4.0 (OLD_BIN=DIR) (root)
 	@scripts/need.sh test-system

@@ -160,6 +160,11 @@ func (s *apiServer) reset() {
 			}
 		}
 	}
+	for _, o := range s.list("v1", "ConfigMap") {
+		if metadataOf(o)["name"] == "bulkhead-changes" { // the plugin's history
+			s.remove(o)
+		}
+	}
 	s.putNamespaces()
 }
 

@@ -57,7 +57,7 @@ func (c *cluster) serveExec(w http.ResponseWriter, r *http.Request) {
 		_, _ = w.Write(toJSON(object{"apiVersion": "v1", "kind": "Status", "status": "Failure", "code": 500, "message": "error dialing backend"}))
 		return
 	}
-	podexec.Serve(w, r, toolOfDaemon(), append(frugal(), fmt.Sprint("BULKHEAD_SOCKET=", socket)))
+	podexec.Serve(w, r, c.w.programs.ofHosts("bulkhead"), append(frugal(), fmt.Sprint("BULKHEAD_SOCKET=", socket)))
 }
 
 func isExec(r *http.Request) bool { return strings.HasSuffix(r.URL.Path, "/exec") }

@@ -240,7 +240,7 @@ func (p *player) executeWith(words []string, adjust func(*exec.Cmd)) *command {
 	defer cancel()
 
 	var stdout, stderr bytes.Buffer
-	cmd := exec.CommandContext(ctx, program("bulkhead"), words...)
+	cmd := exec.CommandContext(ctx, path.Join(p.programs.tool, "bulkhead"), words...)
 	cmd.Dir, cmd.Stdout, cmd.Stderr = p.dir, &stdout, &stderr
 	adjust(cmd)
 	machine, target := p.terminal.space, "BULKHEAD_SOCKET="+p.terminal.socket()
@@ -342,6 +342,8 @@ func (p *player) tryDecided(t *turn) {
 }
 
 func (p *player) noteCommand(words []string, c *command) {
+	p.typed = append(p.typed, typedCommand{words, c})
+
 	var steps []string
 	for _, s := range c.takenSteps() {
 		steps = append(steps, s.Action)

@@ -33,4 +33,7 @@
 // Most generated stories also have traffic in flight (flight.go): each call that was made keeps flowing through every
 // later change, and a traced packet checks the other verdicts that change. They conclude with changes under the whole
 // matrix, when it no longer matters what Bulkhead learns.
+//
+// Two releases can play the same story (releases_test.go). Instead of the laws, the previous release then decides what is
+// right (difference.go, json_values.go), apart from the results that were corrected on purpose (corrections.go).
 package story

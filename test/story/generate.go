@@ -46,7 +46,10 @@ const drawsPerStory = 14
 const lastChanges = 4
 
 // generate plays the story of a seed on a platform.
-func generate(seed uint64, platform string) result {
+func generate(seed uint64, platform string) result { return perform(drawStory(seed, platform)) }
+
+// drawStory returns the story of a seed without its steps, and the script that draws those.
+func drawStory(seed uint64, platform string) (story, script) {
 	d := dice{rand.New(rand.NewPCG(seed, 0))}
 	s := story{platform: platform, kernel: drawKernel(seed)}
 	for _, o := range networkOptions {
@@ -63,7 +66,7 @@ func generate(seed uint64, platform string) result {
 		}
 	}
 
-	return perform(s, func(p *player, take func(steps ...string)) {
+	return s, func(p *player, take func(steps ...string)) {
 		g := &generator{player: p, dice: d}
 		g.met("platform " + s.platform)
 		if s.kernel != "" {
@@ -107,7 +110,7 @@ func generate(seed uint64, platform string) result {
 		}
 		g.conclude(take)
 		take(g.lastQuarantine()...)
-	})
+	}
 }
 
 // drawnIn returns the actions that the stories of a platform draw from.

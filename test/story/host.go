@@ -39,16 +39,14 @@ func writeFile(path string, data []byte) string {
 	return path
 }
 
-// program returns the path of one of Bulkhead's programs.
-func program(name string) string { return filepath.Join(os.Getenv("BULKHEAD_BIN"), name) }
+// programs are the folders of the user's command-line tool, and of everything that runs on the hosts.
+type programs struct{ tool, hosts string }
 
-// toolOfDaemon returns the command-line tool in a daemon's pod. It differs from the user's if the programs are links to
-// two releases.
-func toolOfDaemon() string {
-	daemon, err := filepath.EvalSymlinks(program("bulkheadd"))
-	must(err)
-	return filepath.Join(filepath.Dir(daemon), "bulkhead")
-}
+// programsIn returns the programs of one build.
+func programsIn(dir string) programs { return programs{dir, dir} }
+
+// ofHosts returns the path of a program on the hosts.
+func (p programs) ofHosts(name string) string { return filepath.Join(p.hosts, name) }
 
 // frugal returns an environment in which a Go program spends memory to save CPU time.
 func frugal() []string { return []string{"GOGC=400", "GOMAXPROCS=1", "PATH=" + os.Getenv("PATH")} }
@@ -56,6 +54,8 @@ func frugal() []string { return []string{"GOGC=400", "GOMAXPROCS=1", "PATH=" + o
 // A host is a machine with a daemon.
 type host struct {
 	*space
+	programs programs
+
 	number int    // from 1
 	kernel string // see story.kernel
 	dir    string
@@ -71,8 +71,9 @@ type host struct {
 	datapath   *bpfpath.Node // nil unless BPF programs route the pods
 }
 
-func newHost(dir string, number int, kernel string) *host {
-	h := &host{space: newSpace(false), number: number, kernel: kernel, born: time.Now(), dir: filepath.Join(dir, fmt.Sprint("n", number))}
+func (w *world) newHost(number int) *host {
+	dir := filepath.Join(w.dir, fmt.Sprint("n", number))
+	h := &host{space: newSpace(false), programs: w.programs, number: number, kernel: w.kernel, born: time.Now(), dir: dir}
 	must(os.MkdirAll(h.dir, 0o700))
 	h.config = object{
 		"node": h.name(), "socket": h.socket(), "stateDir": h.dir + "/state", "alertLog": "", "holder": "",
@@ -103,7 +104,7 @@ func (h *host) launch(cmd *exec.Cmd) *exec.Cmd {
 
 func (h *host) startHolder() {
 	socket := h.dir + "/holder.sock"
-	cmd := exec.Command(program("bulkheadd"), "holder", "--socket", socket)
+	cmd := exec.Command(h.programs.ofHosts("bulkheadd"), "holder", "--socket", socket)
 	cmd.Env = frugal()
 	h.ruleHolder, h.config["holder"] = h.launch(cmd), socket
 	await("the holder", func() (any, bool) { _, err := os.Stat(socket); return err, err == nil })
@@ -111,7 +112,7 @@ func (h *host) startHolder() {
 
 func (h *host) startDaemon() {
 	config := writeFile(h.dir+"/config.yaml", toJSON(h.config))
-	cmd := exec.Command(program("bulkheadd"), "--config", config)
+	cmd := exec.Command(h.programs.ofHosts("bulkheadd"), "--config", config)
 	cmd.Env = append(frugal(), simulating(h.kernel)...)
 	h.daemon = h.launch(cmd)
 	if !poll(patience, func() bool { return h.request("/v1/workloads", nil, nil) == nil }) {

@@ -51,7 +51,7 @@ func (w *world) newMachine(number int) *host {
 		w.numbered++
 		number = w.numbered
 	}
-	h := newHost(w.dir, number, w.kernel)
+	h := w.newHost(number)
 	w.hosts = append(w.hosts, h)
 	w.wireHost(h)
 	w.routePods()

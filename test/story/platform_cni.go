@@ -148,10 +148,10 @@ func (c *cniHost) plugin(command string, p *pod, labels map[string]string) error
 	}
 
 	var out bytes.Buffer
-	cmd := exec.Command(program("bulkhead-cni"))
+	cmd := exec.Command(c.w.programs.ofHosts("bulkhead-cni"))
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = bytes.NewReader(toJSON(config)), &out, &out
 	cmd.Env = []string{
-		"CNI_COMMAND=" + command, "CNI_CONTAINERID=" + p.id, "CNI_NETNS=" + p.path(), "CNI_IFNAME=eth0", "CNI_PATH=" + program(""),
+		"CNI_COMMAND=" + command, "CNI_CONTAINERID=" + p.id, "CNI_NETNS=" + p.path(), "CNI_IFNAME=eth0", "CNI_PATH=" + c.w.programs.ofHosts(""),
 		"CNI_ARGS=IgnoreUnknown=1;K8S_POD_NAMESPACE=" + p.service.project + ";K8S_POD_NAME=" + p.name,
 	}
 	p.host.enter(cmd.Start)

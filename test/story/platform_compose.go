@@ -24,6 +24,9 @@ func (d *imitatedDocker) prepare() { d.w.hosts[0].config["docker"] = d.w.dir + "
 
 // composeLabels returns the labels of a service's containers.
 func composeLabels(s *service) map[string]string {
+	if s.gitLab {
+		return map[string]string{"com.gitlab.gitlab-runner.job.id": "1001"}
+	}
 	oneOff := "False"
 	if s.job {
 		oneOff = "True"
@@ -36,6 +39,9 @@ func composeLabels(s *service) map[string]string {
 
 func composeName(p *pod) string {
 	s := p.service
+	if s.gitLab {
+		return fmt.Sprintf("runner-t1zq8abc-project-42-concurrent-0-%.16s-%s", p.id, s.name)
+	}
 	if s.job {
 		return fmt.Sprintf("%s-%s-run-%.12s", s.project, s.name, p.id)
 	}
@@ -89,6 +95,7 @@ func (d *imitatedDocker) stop(p *pod) {
 
 // settle waits until the daemon has the events of the containers that share a network. They pass no other way.
 func (d *imitatedDocker) settle() {
+	d.nameRunnersJobs()
 	for _, s := range d.w.services {
 		if s.shares == nil || len(s.pods) == 0 {
 			continue
@@ -100,4 +107,18 @@ func (d *imitatedDocker) settle() {
 		})
 	}
 }
+
+// nameRunnersJobs asks the daemon for the services of a runner's jobs. Releases name them differently.
+func (d *imitatedDocker) nameRunnersJobs() {
+	for _, s := range filter(d.w.running(), func(s *service) bool { return s.gitLab }) {
+		var workloads []struct{ Name, Service string }
+		s.host.get("/v1/workloads", &workloads)
+		for _, l := range workloads {
+			if l.Name == d.w.newest(s.id).name {
+				s.storedAs = l.Service
+			}
+		}
+	}
+}
+
 func (d *imitatedDocker) close() { d.api.Close() }

@@ -79,7 +79,7 @@ func succeed(cmd *exec.Cmd) string {
 func (d *realDocker) start(p *pod) error {
 	if !d.ready {
 		succeed(exec.Command("nsenter", "--mount", "--net", "--target", strconv.Itoa(d.dockerd.Process.Pid),
-			program("bulkhead-cni"), "install", "--socket", d.host.socket()))
+			d.host.programs.ofHosts("bulkhead-cni"), "install", "--socket", d.host.socket()))
 		d.ready = true
 	}
 

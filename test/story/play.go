@@ -2,6 +2,7 @@ package story
 
 import (
 	"fmt"
+	"os"
 	"slices"
 	"strings"
 	"time"
@@ -27,7 +28,7 @@ var actions = map[string]*action{}
 func allActions() []*action { return slices.Concat(events, commands, nodeEvents, managedEvents) }
 
 func init() {
-	for _, a := range slices.Concat(allActions(), syncActions) {
+	for _, a := range slices.Concat(allActions(), syncActions, scriptActions) {
 		if a.take != nil {
 			actions[a.name] = a
 		}
@@ -76,7 +77,11 @@ type player struct {
 	printed    []printedCommand // the latest first
 	questions  []question       // of the latest run of protect
 	transcript []string
+	typed      []typedCommand // the commands of the transcript
 	counts     counts
+
+	// witness, if set, is called after each step. It replaces the laws, which describe only this release.
+	witness func(step string)
 
 	idleFollows  int               // the steps that found no printed command or alert to follow
 	appliedFiles map[string]string // the policies of a host's folder when it was last applied, by NAMESPACE/NAME
@@ -123,9 +128,20 @@ func play(s story) result {
 	return perform(s, func(_ *player, take func(steps ...string)) { take(s.steps...) })
 }
 
+// A script chooses the steps of a story while it is played.
+type script func(p *player, take func(steps ...string))
+
+// perform plays a script with the programs of BULKHEAD_BIN.
+func perform(s story, script script) result {
+	return newPlayer(programsIn(os.Getenv("BULKHEAD_BIN"))).perform(s, script)
+}
+
+func newPlayer(with programs) *player {
+	return &player{world: world{programs: with}, memory: newMemory(), counts: counts{}}
+}
+
 // perform creates the world of a story, and lets a script take steps in it. It ends with an audit.
-func perform(s story, script func(p *player, take func(steps ...string))) (r result) {
-	p := &player{memory: newMemory(), counts: counts{}}
+func (p *player) perform(s story, script script) (r result) {
 	r.story = story{platform: s.platform, kernel: s.kernel, network: s.network}
 	p.note("%s", strings.TrimSpace(r.story.String()))
 
@@ -150,20 +166,26 @@ func perform(s story, script func(p *player, take func(steps ...string))) (r res
 
 	p.open(s)
 	p.terminal = p.hosts[0]
+	take := func(step string) {
+		p.take(step)
+		if p.witness != nil {
+			p.witness(step)
+		}
+	}
 	script(p, func(steps ...string) {
 		for _, step := range steps {
 			r.story.steps = append(r.story.steps, step)
-			p.take(step)
+			take(step)
 		}
 	})
-	p.take("heal")
-	p.take("audit last")
+	take("heal")
+	take("audit last")
 	return r
 }
 
 func (p *player) take(step string) {
 	words := strings.Fields(step)
-	if words[0] != "bulkhead" { // a command notes itself
+	if words[0] != "bulkhead" && words[0] != "script" { // a command notes itself
 		p.note("%s", step)
 	}
 	actions[words[0]].take(p, words[1:])
@@ -231,6 +253,9 @@ type checker struct {
 }
 
 func (p *player) checkLaw(law int, check func(*checker)) {
+	if p.witness != nil {
+		return
+	}
 	k := &checker{player: p, law: law}
 	defer func() {
 		if k.applied {

@@ -1,200 +1,222 @@
-//go:build upgrade
+//go:build stories && upgrade
 
 package story
 
 import (
 	"cmp"
 	"encoding/json"
+	"flag"
 	"fmt"
 	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
+	"testing/fstest"
+	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/internal/testkit/roottest"
+	"github.com/bulkhead-firewall/bulkhead/internal/testkit/testseed"
 )
 
-// A pairing is a command-line tool and a daemon, each of the previous release or of this one.
-type pairing struct{ oldTool, oldDaemon bool }
+var playsPerDifference = flag.Int("plays", 3, "plays in which a difference has to occur, so that none is due to timing")
 
-func (p pairing) String() string {
-	age := map[bool]string{true: "old", false: "new"}
-	return age[p.oldTool] + "-tool-" + age[p.oldDaemon] + "-daemon"
+// maxAttempts limits the search for the steps that the previous release can take.
+const maxAttempts = 5
+
+// Two releases are the previous one, in BULKHEAD_OLD_BIN, and the checkout's.
+type twoReleases struct {
+	previous, current string // the folders of their programs
+	allowed           []*correction
+
+	mu     sync.Mutex
+	counts map[string]int // for the summary
 }
 
-// acceptedDifferences has the reason for each result that may differ from the previous release's. Its pattern matches
-// "RELEASE SCRIPT PAIRING: COMMAND: DIFFERENCE".
-var acceptedDifferences = []struct{ pattern, reason string }{
-	{`^v0\.6\.0 \S+ new-tool-new-daemon: alerts block .*: exit code 0 instead of 3$`,
-		"it did not record the denial of a call that policy denies already"},
-	{`^v0\.6\.0 \S+ new-tool-new-daemon: policy history -n blog: no key `,
-		"it listed the changes of all projects"},
-	{`^v0\.6\.0 narrowing new-tool-old-daemon: protect `,
-		"its daemon cannot check which calls a generated rule opens beside other policies, so the tool asks for the upgrade"},
-	{`^v0\.7\.0 unused-arguments new-tool-\S+: .*: exit code [04] instead of [1-4]$`,
-		"it refused these arguments, unlike v0.6.0"},
-	{`^v0\.7\.0 plugin new-tool-\S+: workloads .* later: exit code 0 instead of 1$`,
-		"it refused a service that has not started, unlike v0.6.0"},
-	{`^v0\.7\.0 \S+ new-tool-\S+: policy test .*: exit code 0 instead of 1$`,
-		"its generated tests failed after allow --out, unlike those of v0.6.0"},
-	{`: mode \S+ enforce --yes: no key \.(unconfirmed|warnings|protection\.reason)$`,
-		"every release has these keys only while a node has not confirmed the mode"},
-}
-
-// A response is what a script can read from one command.
-type response struct {
-	line    string
-	code    int
-	keys    []string // the paths in its JSON, such as "steps[].undo"
-	isJSON  bool
-	outcome string
-}
-
-// TestScriptsKeepWorking runs the commands of some stories with the release in BULKHEAD_OLD_BIN, and then with the tool, the
-// daemon or both replaced. Each must keep its exit code and its JSON keys, and print JSON if this tool succeeds.
-func TestScriptsKeepWorking(t *testing.T) {
+// TestReleasesAgree is law 17: the previous release gives the same exit codes, JSON values and matrix, apart from the listed
+// corrections.
+func TestReleasesAgree(t *testing.T) {
 	roottest.Need(t)
-	dirs := map[bool]string{true: os.Getenv("BULKHEAD_OLD_BIN"), false: os.Getenv("BULKHEAD_BIN")}
-	if dirs[true] == "" {
-		t.Fatal("BULKHEAD_OLD_BIN is not set; run: make upgrade")
-	}
-	release := versionOf(t, dirs[true])
-	defer func(before []string) { skippedChecks = before }(skippedChecks)
-	for i := range laws { // they describe this release
-		skippedChecks = append(skippedChecks, fmt.Sprint("law", i+1))
-	}
+	r := newTwoReleases(t)
+	apiServers.max = *workers
 
-	paths, err := filepath.Glob("testdata/scripts/*.story")
-	if err != nil || len(paths) == 0 {
-		t.Fatalf("got no scripts: %v", err)
+	if *storyFile != "" {
+		s := readStory(t, *storyFile)
+		r.check(t, s, stepsOf(s), r.pairings()[:1])
+		return
 	}
-	for _, path := range paths {
-		name := strings.TrimSuffix(filepath.Base(path), ".story")
-		t.Run(name, func(t *testing.T) {
-			s := readStory(t, path)
-			want := runScript(t, s, dirs[true], dirs[true])
-			for _, p := range []pairing{{false, false}, {false, true}, {true, false}} {
-				for i, got := range runScript(t, s, dirs[p.oldTool], dirs[p.oldDaemon]) {
-					for _, difference := range got.differences(want[i], p) {
-						reportDifference(t, fmt.Sprintf("%s %s %v: %s: %s", release, name, p, got.line, difference), got, want[i])
-					}
-				}
-			}
-		})
-	}
+	t.Run("scripts", func(t *testing.T) { r.checkFiles(t, "testdata/scripts", r.pairings()) })
+	t.Run("fixed", func(t *testing.T) { r.checkFiles(t, "testdata", r.pairings()[:1]) })
+	t.Run("generated", r.checkGenerated)
 }
 
-func versionOf(t *testing.T, dir string) string {
-	var v struct{ Version string }
-	out, err := exec.Command(filepath.Join(dir, "bulkhead"), "version", "-o", "json").Output()
-	if err := cmp.Or(err, json.Unmarshal(out, &v)); err != nil {
-		t.Fatalf("version of %s: %v", dir, err)
+func newTwoReleases(t *testing.T) *twoReleases {
+	r := &twoReleases{previous: os.Getenv("BULKHEAD_OLD_BIN"), current: os.Getenv("BULKHEAD_BIN"), counts: map[string]int{}}
+	if r.previous == "" {
+		t.Fatal("BULKHEAD_OLD_BIN is not set; run: make compare")
 	}
-	return v.Version
-}
 
-// runScript plays a story with the tool of one folder and the other programs of another. The word ALERT in a command stands
-// for the ID of the latest denial.
-func runScript(t *testing.T, s story, tool, daemon string) (responses []response) {
-	dir := t.TempDir()
-	for name, from := range map[string]string{"bulkhead": tool, "bulkheadd": daemon, "bulkhead-cni": daemon} {
-		if err := os.Symlink(filepath.Join(from, name), filepath.Join(dir, name)); err != nil {
-			t.Fatal(err)
-		}
+	var b buildInfo
+	out, err := exec.Command(filepath.Join(r.previous, "bulkhead"), "version", "-o", "json").Output()
+	if err := cmp.Or(err, json.Unmarshal(out, &b)); err != nil {
+		t.Fatalf("version of %s: %v", r.previous, err)
 	}
-	t.Setenv("BULKHEAD_BIN", dir)
+	r.allowed = correctionsAfter(b)
 
-	r := perform(s, func(p *player, take func(steps ...string)) {
-		for _, step := range s.steps {
-			line, isCommand := strings.CutPrefix(step, "bulkhead ")
-			if !isCommand {
-				take(step)
-				continue
-			}
-			words := strings.Fields(line)
-			if i := slices.Index(words, "ALERT"); i >= 0 {
-				words[i] = p.latestDenial()
-			}
-			c := p.execute(words...)
-			p.noteCommand(words, c)
-			p.settle()
-			p.now = matrix{}
-			responses = append(responses, responseOf(line, c))
+	t.Cleanup(func() {
+		for _, name := range slices.Sorted(maps.Keys(r.counts)) {
+			fmt.Printf("%6d %s\n", r.counts[name], name)
 		}
 	})
-	if r.mishap != nil {
-		t.Fatalf("with the tool of %s and the daemon of %s:\n%v", tool, daemon, r)
-	}
-	if verbose {
-		t.Log(r)
-	}
-	return responses
-}
-
-func (p *player) latestDenial() string {
-	denials := filter(p.terminal.alerts(), func(a alert) bool { return a.Kind == "denied" })
-	if len(denials) == 0 {
-		return "000000" // the command reports that
-	}
-	return denials[len(denials)-1].ID
-}
-
-func responseOf(line string, c *command) response {
-	var value any
-	r := response{line: line, code: c.code, outcome: c.outcome(), isJSON: json.Unmarshal([]byte(c.stdout), &value) == nil}
-	keys := map[string]bool{}
-	collectKeys(keys, "", value)
-	r.keys = slices.Sorted(maps.Keys(keys))
 	return r
 }
 
-func collectKeys(keys map[string]bool, path string, value any) {
-	switch v := value.(type) {
-	case []any:
-		for _, item := range v {
-			collectKeys(keys, path+"[]", item)
-		}
-	case object:
-		for key, item := range v {
-			keys[path+"."+key] = true
-			collectKeys(keys, path+"."+key, item)
-		}
+func (r *twoReleases) count(name string, n int) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.counts[name] += n
+}
+
+// A pairing is what replaces the previous release.
+type pairing struct {
+	name string
+	programs
+}
+
+// pairings returns this release, and then the two states during an upgrade.
+func (r *twoReleases) pairings() []pairing {
+	return []pairing{
+		{"upgraded", programsIn(r.current)},
+		{"new-tool", programs{tool: r.current, hosts: r.previous}},
+		{"new-daemon", programs{tool: r.previous, hosts: r.current}},
 	}
 }
 
-// differences lists what a script for the previous release would notice. A new key is no difference.
-func (r response) differences(previous response, p pairing) (out []string) {
-	if r.code != previous.code {
-		return []string{fmt.Sprintf("exit code %d instead of %d", r.code, previous.code)}
+func (r *twoReleases) checkFiles(t *testing.T, dir string, pairings []pairing) {
+	paths, err := filepath.Glob(dir + "/*.story")
+	if err != nil || len(paths) == 0 {
+		t.Fatalf("%s has no stories: %v", dir, err)
 	}
-	if !r.isJSON && (previous.isJSON || r.code == 0 && !p.oldTool) {
-		return []string{"no JSON"}
-	}
-
-	var lost []string
-	for _, key := range previous.keys { // sorted, so an object precedes its fields
-		isInLost := slices.ContainsFunc(lost, func(outer string) bool {
-			return strings.HasPrefix(key, outer+".") || strings.HasPrefix(key, outer+"[")
+	for _, path := range paths {
+		s := readStory(t, path)
+		if !slices.Contains(platformNames(*only), s.platform) {
+			continue
+		}
+		t.Run(strings.TrimSuffix(filepath.Base(path), ".story"), func(t *testing.T) {
+			t.Parallel()
+			r.check(t, s, stepsOf(s), pairings)
 		})
-		if !slices.Contains(r.keys, key) && !isInLost {
-			lost = append(lost, key)
-			out = append(out, "no key "+key)
-		}
 	}
-	return out
 }
 
-func reportDifference(t *testing.T, difference string, got, want response) {
-	t.Helper()
-	for _, accepted := range acceptedDifferences {
-		if regexp.MustCompile(accepted.pattern).MatchString(difference) {
-			t.Logf("%s; accepted: %s", difference, accepted.reason)
-			return
-		}
+// checkGenerated draws stories while the previous release plays them.
+func (r *twoReleases) checkGenerated(t *testing.T) {
+	on, first, end := platformNames(*only), testseed.Get(t), time.Now().Add(*budget)
+	if err := checkPlatforms(on...); err != nil {
+		t.Fatal(err)
 	}
-	t.Errorf("%s\n got %s\nwant %s", difference, got.outcome, want.outcome)
+
+	var wg sync.WaitGroup
+	for worker := range *workers {
+		wg.Go(func() {
+			for seed := first + uint64(worker); time.Now().Before(end); seed += uint64(*workers) {
+				t.Run(fmt.Sprint(seedPrefix, seed), func(t *testing.T) {
+					s, draw := drawStory(seed, drawPlatform(seed, on))
+					r.check(t, s, func(*recording) script { return draw }, r.pairings()[:1])
+				})
+			}
+		})
+	}
+	wg.Wait()
+}
+
+// check compares one story, and then the folder that the previous release has written in it on a new host.
+func (r *twoReleases) check(t *testing.T, s story, steps source, pairings []pairing) {
+	want := r.playPrevious(t, s, steps, nil)
+	for _, with := range pairings {
+		t.Run(with.name, func(t *testing.T) { r.require(t, want, with.programs, nil) })
+	}
+
+	if len(want.folder) > 0 {
+		t.Run("new-host", func(t *testing.T) {
+			s := want.onNewHost()
+			r.require(t, r.playPrevious(t, s, stepsOf(s), want.folder), programsIn(r.current), want.folder)
+		})
+	}
+}
+
+// playPrevious records the previous release, without the steps that it cannot take.
+func (r *twoReleases) playPrevious(t *testing.T, s story, steps source, folder fstest.MapFS) *recording {
+	hadMishap := false
+	for attempt := 1; ; attempt++ {
+		played := record(s, steps, programsIn(r.previous), folder)
+		playable, refused := played.playable()
+		switch {
+		case played.mishap == nil && len(refused) == 0:
+			return played
+		case attempt == maxAttempts:
+			t.Fatalf("the previous release cannot play the story:\n%v", played.result)
+		case played.mishap != nil && !hadMishap: // it may be due to timing
+			t.Logf("the previous release plays again after a mishap: %v", played.mishap)
+			hadMishap = true
+			continue
+		case played.mishap != nil:
+			t.Logf("the story ends early, because the previous release cannot continue: %v", played.mishap)
+			r.count("stories that the previous release cannot finish", 1)
+		}
+
+		if len(refused) > 0 {
+			t.Logf("the previous release lacks these steps: %q", refused)
+			r.count("steps that the previous release lacks", len(refused))
+		}
+		s, steps = playable, stepsOf(playable)
+	}
+}
+
+// require fails for each unlisted difference that occurs in every play.
+func (r *twoReleases) require(t *testing.T, want *recording, with programs, folder fstest.MapFS) {
+	got, c := r.playCurrent(want, with, folder)
+	r.count("plays", 1)
+	r.count("steps", len(want.outcomes))
+	r.count("steps that were compared", c.steps)
+	for x := range c.corrected {
+		r.count(fmt.Sprintf("plays with a correction: %s: %.60s", x.commands, x.result), 1)
+	}
+
+	recurring := c.unlisted
+	for plays := 1; plays < *playsPerDifference && len(recurring) > 0; plays++ {
+		want = r.playPrevious(t, want.story, stepsOf(want.story), folder)
+		got, c = r.playCurrent(want, with, folder)
+		recurring = filter(recurring, func(d difference) bool {
+			recurs := slices.ContainsFunc(c.unlisted, func(again difference) bool { return again.place() == d.place() })
+			if !recurs {
+				t.Logf("did not recur: %v", d)
+				r.count("differences that did not recur", 1)
+			}
+			return recurs
+		})
+	}
+
+	if verbose {
+		t.Logf("the previous release:\n%v\n\nthis one:\n%v", want.result, got.result)
+	}
+	if len(recurring) > 0 {
+		file := strings.ReplaceAll(t.Name(), "/", "_") + ".story"
+		path := (&exploration{T: t}).save(file, want.story.String())
+		t.Errorf("%s\nRepair each difference, or list it in corrections.go. The steps are in %s", summarize(recurring), path)
+	}
+}
+
+// playCurrent repeats a recording with other programs, and compares the two.
+func (r *twoReleases) playCurrent(want *recording, with programs, folder fstest.MapFS) (*recording, comparison) {
+	got := record(want.story, want.repeat, with, folder)
+	c := compare(want.outcomes, got.outcomes, r.allowed)
+	if next := len(got.outcomes); got.mishap != nil && !c.diverged {
+		d := difference{number: next + 1, step: want.outcomes[next].step, subject: "mishap", got: got.mishap.Error()}
+		c.unlisted = append(c.unlisted, d)
+	}
+	return got, c
 }

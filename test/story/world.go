@@ -31,6 +31,8 @@ var servicePorts = []int{webPort, dataPort}
 // A world is the machines and the application of one story.
 type world struct {
 	platform
+	programs programs
+
 	engine  engine
 	network []string
 	kernel  string // see story.kernel
@@ -85,6 +87,9 @@ type service struct {
 	echoes                             bool // it answers on echoPort
 	exposed                            bool // it has a Service, unless it belongs to Compose
 
+	gitLab   bool   // on the imitated Docker, a GitLab runner starts it instead of Compose
+	storedAs string // the name that the daemon has given to such a service
+
 	clusterIP    netip.Addr // of that Service
 	firstBackend *pod
 
@@ -127,7 +132,7 @@ func (w *world) open(s story) {
 
 	w.numbered = max(w.hostCount, 1)
 	for i := range w.numbered {
-		w.hosts = append(w.hosts, newHost(w.dir, i+1, s.kernel))
+		w.hosts = append(w.hosts, w.newHost(i+1))
 	}
 	for _, h := range w.hosts {
 		w.wireHost(h)
@@ -190,6 +195,9 @@ func (w *world) running() []*service {
 
 // stored returns the name under which Bulkhead stores a service.
 func (w *world) stored(s *service) string {
+	if s.storedAs != "" {
+		return s.storedAs
+	}
 	if w.compose {
 		return "default/" + s.project + "-" + s.name
 	}

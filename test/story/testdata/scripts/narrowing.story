@@ -6,11 +6,11 @@ calls shop/web shop/db 5432
 calls shop/web api.pay.example 443
 traffic
 policy same-namespace shop 1
-bulkhead mode enforce -n shop --yes
-bulkhead protect -n shop --accept traffic,start --yes
-bulkhead protect -n shop --accept traffic,start --yes
-bulkhead protect -n shop --accept traffic,start --answer wide:shop/shop-same-namespace:NetworkPolicy=narrow --yes
-bulkhead protect -n shop --accept traffic,start --answer wide:shop/shop-same-namespace:NetworkPolicy=narrow --yes
-bulkhead protect -n shop --lookups --yes
-bulkhead protect -n shop --lookups --yes
-bulkhead undo --yes
+script mode enforce -n shop --yes
+script protect -n shop --accept traffic,start --yes
+script protect -n shop --accept traffic,start --yes
+script protect -n shop --accept traffic,start --answer wide:shop/shop-same-namespace:NetworkPolicy=narrow --yes
+script protect -n shop --accept traffic,start --answer wide:shop/shop-same-namespace:NetworkPolicy=narrow --yes
+script protect -n shop --lookups --yes
+script protect -n shop --lookups --yes
+script undo --yes

@@ -4,14 +4,14 @@ deploy shop/web tier=front
 deploy shop/db tier=data
 calls shop/web shop/db 5432
 traffic
-bulkhead workloads -n shop --service web
-bulkhead workloads -n shop --service later
-bulkhead policy generate -n shop --out policies --with-evidence
-bulkhead policy apply -f policies --yes
-bulkhead mode shop/db enforce --yes
-bulkhead allow shop/web shop/db 8080
-bulkhead deny shop/web shop/db 5432
-bulkhead undo -n shop --yes
-bulkhead policy history -n shop
-bulkhead protect -n shop --accept traffic,start --yes
-bulkhead export
+script workloads -n shop --service web
+script workloads -n shop --service later
+script policy generate -n shop --out policies --with-evidence
+script policy apply -f policies --yes
+script mode shop/db enforce --yes
+script allow shop/web shop/db 8080
+script deny shop/web shop/db 5432
+script undo -n shop --yes
+script policy history -n shop
+script protect -n shop --accept traffic,start --yes
+script export

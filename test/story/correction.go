@@ -1,0 +1,103 @@
+package story
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// A correction is a result that a release has changed on purpose.
+type correction struct {
+	since    string // the release
+	commands string // in Markdown, like result
+	result   string // what a user reads in the upgrade guide
+
+	// explains reports whether a difference from an earlier release is this correction. It must accept nothing else,
+	// because it would hide a fault. It is nil if no story reaches the correction.
+	explains func(d difference) bool
+	leaves   aftermath
+	// isEndedBy, if set, reports whether the step after the corrected one has to restore the same verdicts.
+	isEndedBy func(corrected, next outcome) bool
+}
+
+// An aftermath is how the states of two releases relate after a corrected result.
+type aftermath int
+
+const (
+	sameState     aftermath = iota
+	otherPolicies           // with the same verdicts, so only the exit codes and the matrix are compared from then on
+	otherVerdicts           // the comparison ends
+)
+
+// tableOfCorrections returns the table of the upgrade guide.
+func tableOfCorrections() string {
+	var table strings.Builder
+	table.WriteString("| command | since | corrected result |\n|---|---|---|\n")
+	for _, c := range corrections {
+		fmt.Fprintf(&table, "| %s | %s | %s |\n", c.commands, c.since, c.result)
+	}
+	return table.String()
+}
+
+// in reports whether a difference belongs to one of some commands.
+func (d difference) in(verbs ...string) bool {
+	return d.previous.command != nil && slices.Contains(verbs, d.previous.verb)
+}
+
+// exits reports whether a difference is a certain change of the exit code.
+func (d difference) exits(want, got int) bool {
+	return d.subject == ofExitCode && d.want == want && d.got == got
+}
+
+// added returns the object that a list has gained, or nil.
+func (d difference) added(list string) object {
+	if d.subject != list+"[]" || d.want != nil {
+		return nil
+	}
+	o, _ := d.got.(object)
+	return o
+}
+
+// texts returns both values if they are strings.
+func (d difference) texts() (want, got string) {
+	want, _ = d.want.(string)
+	got, _ = d.got.(string)
+	return want, got
+}
+
+// deniesLookup reports whether policy denies a lookup that it allowed with the previous release.
+func (d difference) deniesLookup() bool {
+	want, _ := d.want.(verdict)
+	got, _ := d.got.(verdict)
+	return strings.HasSuffix(d.about, " lookup") && want.egress == yes && got.egress == no
+}
+
+// raisesMode reports whether a service has a stricter mode than with the previous release.
+func (d difference) raisesMode() bool {
+	order := []string{"learn", "alert", "enforce"}
+	want, got := d.texts()
+	return d.subject == ofMode && slices.Index(order, got) > slices.Index(order, want)
+}
+
+// setsNamespace reports whether a command gives one of some modes to a namespace of Kubernetes.
+func (c *command) setsNamespace(modes ...string) bool {
+	return c != nil && len(c.args) == 1 && c.project() != "" && slices.Contains(modes, c.mode()) && c.host.config["kubernetes"] != nil
+}
+
+// servicesOf returns the services of the steps of protect that have one of some actions.
+func (c *command) servicesOf(actions ...string) (services []string) {
+	for _, s := range c.Steps {
+		if slices.Contains(actions, s.Action) {
+			services = append(services, s.Services...)
+		}
+	}
+	return services
+}
+
+// asks reports whether a command has an open question of one of some kinds.
+func (c *command) asks(kinds ...string) bool {
+	return slices.ContainsFunc(c.Questions, func(q question) bool {
+		kind, _, _ := strings.Cut(q.ID, ":")
+		return q.Answer == "" && slices.Contains(kinds, kind)
+	})
+}

@@ -1,0 +1,180 @@
+package story
+
+import (
+	"slices"
+	"strings"
+)
+
+// corrections has all results that differ from those of earlier releases on purpose, the latest release first. The table in
+// docs/guides/upgrade.md is generated from it.
+var corrections = []*correction{
+	{
+		since: "v0.9.0", commands: "`protect`",
+		result: "The run that first tries a service's policy does not enforce it. Run `protect` again.",
+		leaves: otherVerdicts,
+		explains: func(d difference) bool {
+			if !d.in("protect") {
+				return false
+			}
+			tried := d.previous.servicesOf("alert", "shadow", "try-narrow")
+			return slices.ContainsFunc(d.previous.servicesOf("enforce"), func(service string) bool {
+				return slices.Contains(tried, service) && !slices.Contains(d.current.servicesOf("enforce"), service)
+			})
+		},
+	},
+	{
+		since: "v0.9.0", commands: "`protect --lookups`",
+		result: "The list stays in the policy `SERVICE-lookups`. v0.8.0 merged it into the service's policy; `policy get` and `policy delete` of `SERVICE-lookups` also find such a list.",
+		leaves: otherPolicies,
+		explains: func(d difference) bool {
+			if d.in("policy get", "policy delete") {
+				return d.exits(exitError, 0) && strings.HasSuffix(d.previous.subject(), "-lookups")
+			}
+			want, got := d.texts()
+			return d.in("protect") && d.subject == ".steps[].policies[].metadata.name" && got == want+"-lookups"
+		},
+	},
+	{
+		since: "v0.9.0", commands: "`policy apply`, `policy delete`",
+		result: "Replacing a service's policy by a file without `--prune` keeps what `protect --lookups` or `--close-node` has restricted. Deleting that policy leaves `SERVICE-lookups`.",
+		leaves: otherVerdicts,
+		explains: func(d difference) bool {
+			if !d.in("policy apply", "policy delete") || d.previous.has("--prune") {
+				return false
+			}
+			want, got := d.texts()
+			isSeparate := strings.HasSuffix(got, "-lookups") || strings.HasSuffix(got, "-node")
+			return d.deniesLookup() || d.subject == ".created[]" && want == "" && isSeparate
+		},
+	},
+	{
+		since: "v0.9.0", commands: "`mode -n`",
+		result: "In Kubernetes, `default` and `enforce` restore the modes of the services that `alert` or `learn` has replaced. If that blocks recorded calls, it needs `--yes`.",
+		leaves: otherVerdicts,
+		explains: func(d difference) bool {
+			return d.previous.setsNamespace("default", "enforce") && (d.raisesMode() || d.exits(0, exitRefused))
+		},
+	},
+	{
+		since: "v0.9.0", commands: "`policy history`",
+		result: "In Kubernetes, the `cause` of a change of objects is `kubernetes`, as before v0.8.0. The field `command` has the value of v0.8.0.",
+		explains: func(d difference) bool {
+			return d.in("policy history") && d.subject == "[].cause" && d.got == "kubernetes"
+		},
+	},
+	{
+		since: "v0.9.0", commands: "`alerts ack`",
+		result: "It exits with 0 for the alert about the emergency switch, which stays open until the switch is lifted.",
+		explains: func(d difference) bool {
+			return d.in("alerts ack") && d.exits(exitRefused, 0) && strings.Contains(d.current.stdout, `"staysOpen"`)
+		},
+	},
+	{
+		since: "v0.9.0", commands: "`status`, `alerts`",
+		result:   "As before v0.8.0, `expiring` lists the quarantines of users, and the alert of one has a response with `quarantineUntil`.",
+		explains: func(d difference) bool { return d.added("[].details.responses")["quarantineUntil"] != nil },
+	},
+	{
+		since: "v0.9.0", commands: "selectors, modes",
+		result: "They match a CI job, a hook or a workflow by the name that any release gave to its service, on every node.",
+	},
+
+	{
+		since: "v0.8.0", commands: "`allow`, `deny`",
+		result:   "They exit with 4 if the decision is recorded, but [policy does not follow it yet](../reference/previews.md#where-a-rule-is-written).",
+		explains: func(d difference) bool { return d.in("allow", "deny") && d.exits(0, exitNotYet) },
+	},
+	{
+		since: "v0.8.0", commands: "`allow` of an alert",
+		result: "For a client without a policy, it writes `CLIENT-allowed` instead of `CLIENT-to-SERVER`.",
+		leaves: otherPolicies,
+		explains: func(d difference) bool {
+			want, got := d.texts()
+			client, _, isPair := strings.Cut(want, "-to-")
+			return d.in("allow", "alerts allow") && d.subject == ".edits[].name" && isPair && got == client+"-allowed"
+		},
+	},
+	{
+		since: "v0.8.0", commands: "`undo --out`",
+		result: "Without a number, it exits with 3 while the folder has new rules, or removals by `--out`, that are not applied.",
+		leaves: otherVerdicts,
+		explains: func(d difference) bool {
+			return d.in("undo") && d.previous.has("--out") && len(d.previous.args) == 0 && d.exits(0, exitRefused)
+		},
+	},
+	{
+		since: "v0.8.0", commands: "`adopt --all`, `doctor`",
+		result: "They cover all nodes, and fail if a node with workloads does not answer.",
+	},
+	{
+		since: "v0.8.0", commands: "`protect`",
+		result: "It exits with 4 if another rule defeats an answer, or a step has an unintended [consequence](../reference/previews.md#consequences).",
+		leaves: otherVerdicts,
+		explains: func(d difference) bool {
+			isDefeated := func(w wait) bool { return w.Answer != "" }
+			return d.in("protect") && d.exits(0, exitNotYet) && slices.ContainsFunc(d.current.Waits, isDefeated)
+		},
+	},
+	{
+		since: "v0.8.0", commands: "`protect`",
+		result:   "A service waits for an answer to the new [questions](protect.md#questions) `ports`, `remote-ports` and `runs`, and every run exits with 4 until then. Pass `--answer`.",
+		leaves:   otherVerdicts,
+		explains: func(d difference) bool { return d.in("protect") && d.current.asks("ports", "remote-ports", "runs") },
+	},
+	{
+		since: "v0.8.0", commands: "`protect`",
+		result: "It asks about `unidentified` clients. Without an answer, a script allows their addresses as before.",
+		leaves: otherVerdicts,
+		explains: func(d difference) bool {
+			id, _ := d.added(".questions")["id"].(string)
+			return d.in("protect") && (strings.HasPrefix(id, "unidentified:") || strings.Contains(d.current.flag("--answer"), "unidentified:"))
+		},
+	},
+	{
+		since: "v0.8.0", commands: "`alerts quarantine`",
+		result:   "The quarantine also blocks DNS lookups.",
+		explains: func(d difference) bool { return d.in("alerts quarantine") && d.deniesLookup() },
+	},
+	{
+		since: "v0.8.0", commands: "`mode -n`",
+		result: "In Kubernetes, `alert` and `learn` also open the services that have a mode of their own.",
+		leaves: otherVerdicts,
+		explains: func(d difference) bool {
+			return d.previous.setsNamespace("alert", "learn") && d.subject == ofMode && d.got == d.previous.mode()
+		},
+		isEndedBy: func(corrected, next outcome) bool {
+			project := corrected.commands[0].project()
+			return slices.ContainsFunc(next.commands, func(c typedCommand) bool { return c.setsNamespace("default") && c.project() == project })
+		},
+	},
+	{
+		since: "v0.8.0", commands: "`policy generate`, lists",
+		result: "The jobs of a CI runner are [one service](../reference/modes.md#services) with a new name, such as `gitlab-project-42-build`.",
+		explains: func(d difference) bool {
+			want, got := d.texts()
+			return d.isOfJSON() && strings.Contains(want, "runner-project-") && strings.Contains(got, "gitlab-project-")
+		},
+	},
+	{
+		since: "v0.8.0", commands: "previews",
+		result: "If only some outside clients of a port break, they name those addresses instead of `world`.",
+		explains: func(d difference) bool {
+			_, got := d.texts()
+			return strings.HasSuffix(d.subject, ".breaks[].client") && d.want == "world" && got != "" && !isService(got)
+		},
+	},
+	{
+		since: "v0.8.0", commands: "`alerts`",
+		result:   "It lists an alert of the kind `emergency` while the emergency switch is on.",
+		explains: func(d difference) bool { return d.in("alerts") && d.added("")["kind"] == "emergency" },
+	},
+	{
+		since: "v0.8.0", commands: "`flows`",
+		result:   "It lists denied DNS lookups, whose `event` and `protocol` are `lookup`.",
+		explains: func(d difference) bool { return d.in("flows") && d.added("")["protocol"] == "lookup" },
+	},
+	{
+		since: "v0.8.0", commands: "`flows`",
+		result: "Without `--since` and `--until`, a repeated denial has its own time and is the newest row.",
+	},
+}

@@ -1,0 +1,54 @@
+package story
+
+import (
+	"flag"
+	"os"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/testkit/manual"
+)
+
+var update = flag.Bool("update", false, "write the generated part of docs/guides/upgrade.md")
+
+func TestCorrectionsReference(t *testing.T) {
+	const command = "go test ./test/story -run TestCorrectionsReference -update"
+	manual.Generated(t, "../../docs/guides/upgrade.md", command, tableOfCorrections(), *update)
+}
+
+func TestBuildsLackLaterCorrections(t *testing.T) {
+	for _, c := range []struct {
+		name  string
+		build buildInfo
+		lacks bool // those of v0.8.0
+	}{
+		{"an earlier release", buildInfo{Version: "v0.7.0"}, true},
+		{"no version", buildInfo{}, true},
+		{"a commit before the release", buildInfo{"v0.8.0-0.20270102000000-0123456789ab", "0123456789abcdef"}, true},
+		{"the release, from its commit", buildInfo{"v0.8.0-0.20270103001747-e50208ca8de6", "e50208ca8de6a1cf"}, false},
+		{"the release, from an archive", buildInfo{Version: "v0.8.0"}, false},
+		{"a commit after its tag", buildInfo{"v0.8.1-0.20270104000000-0123456789ab", "0123456789abcdef"}, false},
+		{"a later release", buildInfo{Version: "v0.10.0"}, false},
+	} {
+		got := find(correctionsAfter(c.build), func(x *correction) bool { return x.since == "v0.8.0" }) != nil
+		if got != c.lacks {
+			t.Errorf("%s: got %t, want %t", c.name, got, c.lacks)
+		}
+	}
+}
+
+// A build of PREVIOUS that counted as an earlier commit would get the corrections of its own release as excuses.
+func TestPreviousReleaseIsKnown(t *testing.T) {
+	makefile, err := os.ReadFile("../../Makefile")
+	if err != nil {
+		t.Fatal(err)
+	}
+	previous := regexp.MustCompile(`(?m)^PREVIOUS +\?= (\S+)$`).FindSubmatch(makefile)
+	if previous == nil {
+		t.Fatal("the Makefile does not set PREVIOUS")
+	}
+	if name := string(previous[1]); !strings.HasPrefix(name, "v") && untagged[name] == "" {
+		t.Errorf("PREVIOUS is the commit %s; add it to untagged in release_names.go", name)
+	}
+}

@@ -1,0 +1,206 @@
+package story
+
+import (
+	"encoding/json"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+
+	"sigs.k8s.io/yaml"
+)
+
+// A script relies on the values in a command's JSON, except on text for people and on what varies between two runs.
+// A new key is no difference. The order of a list is none either, because most lists are ordered by time.
+
+// varyingKeys have values that depend on the build, the machine or timing. They may even be zero, and so absent.
+var varyingKeys = []string{"version", "pid", "counters", "process", "passed"}
+
+// varyingPaths matches the paths of other values that vary. They only have to be present.
+var varyingPaths = regexp.MustCompile(`\.watched$`)
+
+// alertID matches the ID of an alert. That of some kinds depends on the time.
+var alertID = regexp.MustCompile(`^[0-9a-z]{6}$`)
+
+// varyingParts replaces the parts of a string that differ between two runs.
+var varyingParts = []struct {
+	pattern     *regexp.Regexp
+	placeholder string
+}{
+	{regexp.MustCompile(`\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d+)?(Z|[+-]\d\d:\d\d)`), "TIME"},
+	{regexp.MustCompile(`/run/story\d+`), "DIR"},
+	{regexp.MustCompile(`/proc/\d+/`), "/proc/PID/"},
+	{regexp.MustCompile(`\(pid \d+\)`), "(pid PID)"},
+	{regexp.MustCompile(`\bbulkhead-\d+\b`), "bulkhead-PID"},
+	{regexp.MustCompile(`\b\d{9,13}\b`), "NUMBER"},
+}
+
+// firstTimedNumber is less than the number of any change in Kubernetes, which is derived from its time.
+const firstTimedNumber = 1e8
+
+// proseKeys have text for people even if it is short. Any other string is prose from sentenceWords words on.
+var proseKeys = []string{"reason", "text", "message", "summary", "note", "notes", "warnings", "why", "fix", "problem"}
+
+const sentenceWords = 4
+
+// A changedValue is a difference between two JSON documents.
+type changedValue struct {
+	path      string
+	want, got any
+}
+
+// compareJSON returns the values of the previous output that the current one lacks or has changed. Output that was no JSON
+// was for people.
+func compareJSON(previous, current string) []changedValue {
+	want := decodeAll(previous)
+	if want == nil {
+		return nil
+	}
+	return compareValues("", want, decodeAll(current))
+}
+
+// decodeAll returns a JSON document, or a list if there are several. It returns nil for other text.
+func decodeAll(text string) any {
+	var documents []any
+	for decoder := json.NewDecoder(strings.NewReader(text)); decoder.More(); {
+		var v any
+		if decoder.Decode(&v) != nil {
+			return nil
+		}
+		documents = append(documents, v)
+	}
+	switch len(documents) {
+	case 0:
+		return nil
+	case 1:
+		return documents[0]
+	}
+	return documents
+}
+
+func compareValues(path string, want, got any) []changedValue {
+	isSame := false
+	switch want := want.(type) {
+	case nil:
+		list, _ := got.([]any)
+		isSame = len(list) == 0 // a key without a value is like a new key, but a list has gained elements
+	case object:
+		if got, ok := got.(object); ok {
+			return compareObjects(path, want, got)
+		}
+	case []any:
+		if got, ok := got.([]any); ok {
+			return compareLists(path, want, got)
+		}
+	case string:
+		if got, ok := got.(string); ok {
+			return compareStrings(path, want, got)
+		}
+	case float64:
+		got, ok := got.(float64)
+		isSame = ok && (got == want || min(got, want) >= firstTimedNumber)
+	case bool:
+		isSame = got == want
+	}
+	if isSame {
+		return nil
+	}
+	return []changedValue{{path, want, got}}
+}
+
+func compareObjects(path string, want, got object) (out []changedValue) {
+	for _, key := range slices.Sorted(maps.Keys(want)) {
+		if !slices.Contains(varyingKeys, key) {
+			out = append(out, compareValues(path+"."+key, want[key], got[key])...)
+		}
+	}
+	return out
+}
+
+// compareLists pairs each element with the most similar one of the other list.
+func compareLists(path string, want, got []any) (out []changedValue) {
+	// Sentences and advice may be added, joined and reordered.
+	if len(want) > 0 && len(got) > 0 && !slices.ContainsFunc(want, func(v any) bool { return !isText(path, v) }) {
+		return nil
+	}
+
+	type pair struct {
+		wanted, gotten int
+		changes        []changedValue
+	}
+	var pairs []pair
+	for i := range want {
+		for k := range got {
+			pairs = append(pairs, pair{i, k, compareValues(path+"[]", want[i], got[k])})
+		}
+	}
+	slices.SortStableFunc(pairs, func(a, b pair) int { return len(a.changes) - len(b.changes) })
+
+	hasPartner, isPartner := make([]bool, len(want)), make([]bool, len(got))
+	for _, p := range pairs {
+		if !hasPartner[p.wanted] && !isPartner[p.gotten] {
+			hasPartner[p.wanted], isPartner[p.gotten] = true, true
+			out = append(out, p.changes...)
+		}
+	}
+	for i, v := range want {
+		if !hasPartner[i] {
+			out = append(out, changedValue{path + "[]", v, nil})
+		}
+	}
+	for i, v := range got {
+		if !isPartner[i] {
+			out = append(out, changedValue{path + "[]", nil, v})
+		}
+	}
+	return out
+}
+
+func compareStrings(path, want, got string) []changedValue {
+	var isSame bool
+	switch {
+	case isManifest(want):
+		return compareValues(path, decodeYAML(want), decodeYAML(got))
+	case argumentsOf(want) != nil: // it may gain flags; the steps that run it compare its effect
+		isSame = parseCommand(argumentsOf(want)).verb == parseCommand(argumentsOf(got)).verb
+	case strings.HasSuffix(path, ".id") && alertID.MatchString(want):
+		isSame = alertID.MatchString(got)
+	case isText(path, want) || varyingPaths.MatchString(path):
+		isSame = got != ""
+	default:
+		isSame = withoutVaryingParts(want) == withoutVaryingParts(got)
+	}
+	if isSame {
+		return nil
+	}
+	return []changedValue{{path, want, got}}
+}
+
+// isText reports whether a value is prose or a printed command.
+func isText(path string, v any) bool {
+	text, _ := v.(string)
+	key := strings.TrimSuffix(path[strings.LastIndex(path, ".")+1:], "[]")
+	if text == "" || isManifest(text) {
+		return false
+	}
+	return slices.Contains(proseKeys, key) || argumentsOf(text) != nil || len(strings.Fields(text)) >= sentenceWords
+}
+
+func isManifest(text string) bool { return strings.Contains("\n"+text, "\napiVersion: ") }
+
+// decodeYAML returns the objects of a manifest. An invalid one is nil.
+func decodeYAML(text string) (objects []any) {
+	for document := range strings.SplitSeq(text, "\n---\n") {
+		var v any
+		_ = yaml.Unmarshal([]byte(document), &v) // the comparison reports it
+		objects = append(objects, v)
+	}
+	return objects
+}
+
+func withoutVaryingParts(text string) string {
+	for _, part := range varyingParts {
+		text = part.pattern.ReplaceAllString(text, part.placeholder)
+	}
+	return text
+}

@@ -1,0 +1,156 @@
+//go:build stories && upgrade
+
+package story
+
+import (
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing/fstest"
+)
+
+// A recording is one play of a story without its laws.
+type recording struct {
+	result
+	outcomes []outcome
+	folder   fstest.MapFS // the policy files at the end
+}
+
+// A source returns the steps of a story. It may look at the outcomes so far.
+type source func(r *recording) script
+
+// stepsOf is the source of a fixed story.
+func stepsOf(s story) source {
+	return func(*recording) script {
+		return func(_ *player, take func(...string)) { take(s.steps...) }
+	}
+}
+
+// record plays a story with some programs, beginning with some policy files.
+func record(s story, steps source, with programs, folder fstest.MapFS) *recording {
+	r, p := &recording{}, newPlayer(with)
+	turns, commands := 0, 0
+	p.witness = func(step string) {
+		r.outcomes = append(r.outcomes, p.outcomeOf(step, turns, commands))
+		turns, commands = len(p.past), len(p.typed)
+		p.keepsCalling = false // what traffic in flight teaches depends on timing
+	}
+
+	r.result = p.perform(s, func(p *player, take func(...string)) {
+		dir := filepath.Join(p.dir, folderName)
+		if len(folder) > 0 {
+			must(os.CopyFS(dir, folder))
+		}
+		steps(r)(p, take)
+		r.folder = readFolder(dir)
+	})
+	return r
+}
+
+// outcomeOf returns what has happened since the player had some number of turns and of commands.
+func (p *player) outcomeOf(step string, turns, commands int) outcome {
+	o := outcome{step: step, sent: map[call]bool{}, matrix: p.now}
+	for _, c := range p.typed[commands:] {
+		if c.preview != nil {
+			o.commands = append(o.commands, typedCommand{append(slices.Clone(c.words), "--dry-run"), c.preview})
+		}
+		o.commands = append(o.commands, c)
+	}
+	for _, t := range p.past[turns:] {
+		maps.Copy(o.sent, t.unattended)
+		maps.Copy(o.sent, t.sent)
+	}
+	return o
+}
+
+// readFolder returns the files of a folder, or none if it does not exist.
+func readFolder(dir string) fstest.MapFS {
+	files := fstest.MapFS{}
+	if _, err := os.Stat(dir); err != nil {
+		return files
+	}
+	must(fs.WalkDir(os.DirFS(dir), ".", func(name string, entry fs.DirEntry, err error) error {
+		if err != nil || entry.IsDir() {
+			return err
+		}
+		data, err := os.ReadFile(filepath.Join(dir, name))
+		files[name] = &fstest.MapFile{Data: data}
+		return err
+	}))
+	return files
+}
+
+// playable returns the story that the recorded release can play, which ends before a mishap. A step that the release refuses
+// as wrong usage needs a command or a flag of a later one, so no script for it has that step.
+func (r *recording) playable() (s story, refused []string) {
+	s = r.story
+	s.steps = nil
+	for _, o := range r.outcomes[:min(len(r.outcomes), len(r.story.steps))] {
+		if slices.ContainsFunc(o.commands, func(c typedCommand) bool { return c.code == exitUsage }) {
+			refused = append(refused, o.step)
+		} else {
+			s.steps = append(s.steps, o.step)
+		}
+	}
+	return s, refused
+}
+
+// repeat is the source of the same steps for another release. A printed command that was followed stays the same, because
+// the advice of that release may differ.
+func (r *recording) repeat(other *recording) script {
+	return func(_ *player, take func(...string)) {
+		for i, step := range r.story.steps {
+			if strings.HasPrefix(step, "follow ") {
+				step = r.followed(i, other)
+			}
+			take(step)
+		}
+	}
+}
+
+// followed returns a step that runs the command which the ith step has followed, with the other play's numbers of changes.
+func (r *recording) followed(i int, other *recording) string {
+	typed := filter(r.outcomes[i].commands, func(c typedCommand) bool { return !isPreviewIn(r.outcomes[i], c) })
+	if len(typed) == 0 {
+		return "follow nothing 0"
+	}
+
+	words := slices.Clone(typed[0].words)
+	own, others := r.changes(), other.changes()
+	for k, word := range words {
+		if n := slices.Index(own[:min(len(own), len(others))], word); n >= 0 {
+			words[k] = others[n]
+		}
+	}
+	return "bulkhead " + strings.Join(words, " ")
+}
+
+func isPreviewIn(o outcome, c typedCommand) bool {
+	return slices.ContainsFunc(o.commands, func(other typedCommand) bool { return other.preview == c.command })
+}
+
+// changes returns the numbers of all changes that commands have reported.
+func (r *recording) changes() (numbers []string) {
+	for _, o := range r.outcomes {
+		for _, c := range o.commands {
+			numbers = append(numbers, namesOf(c.changes(), func(n int) string { return fmt.Sprint(n) })...)
+		}
+	}
+	return numbers
+}
+
+// onNewHost returns a story that deploys the same services where nothing is stored, and applies the folder. Jobs run before
+// and after that.
+func (r *recording) onNewHost() story {
+	s := r.story
+	s.steps = filter(s.steps, func(step string) bool { return strings.HasPrefix(step, "deploy ") })
+	jobs := filter(s.application().services, func(x *service) bool { return x.job })
+
+	s.steps = append(s.steps, "script policy apply -f "+folderName+" --yes")
+	s.steps = append(s.steps, namesOf(jobs, func(x *service) string { return "restart " + x.id })...)
+	return s
+}
