@@ -1,6 +1,7 @@
 package story
 
 import (
+	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
@@ -79,6 +80,21 @@ func (d difference) raisesMode() bool {
 	return d.subject == ofMode && slices.Index(order, got) > slices.Index(order, want)
 }
 
+// joinsRows reports whether a history has fewer rows, for the same number of edits.
+func (d difference) joinsRows() bool {
+	count := func(c typedCommand) (rows, edits int) {
+		var history []struct{ Created, Changed, Removed, Modes int }
+		_ = json.Unmarshal([]byte(c.stdout), &history) // other output has no rows
+		for _, row := range history {
+			edits += row.Created + row.Changed + row.Removed + row.Modes
+		}
+		return len(history), edits
+	}
+	formerRows, formerEdits := count(d.previous)
+	rows, edits := count(d.current)
+	return rows < formerRows && edits == formerEdits
+}
+
 // setsNamespace reports whether a command gives one of some modes to a namespace of Kubernetes.
 func (c *command) setsNamespace(modes ...string) bool {
 	return c != nil && len(c.args) == 1 && c.project() != "" && slices.Contains(modes, c.mode()) && c.host.config["kubernetes"] != nil
@@ -92,6 +108,11 @@ func (c *command) servicesOf(actions ...string) (services []string) {
 		}
 	}
 	return services
+}
+
+// hasMore reports whether a list has an element that another lacks.
+func hasMore(list, other []string) bool {
+	return slices.ContainsFunc(list, func(element string) bool { return !slices.Contains(other, element) })
 }
 
 // asks reports whether a command has an open question of one of some kinds.

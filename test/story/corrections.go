@@ -13,14 +13,22 @@ var corrections = []*correction{
 		result: "The run that first tries a service's policy does not enforce it. Run `protect` again.",
 		leaves: otherVerdicts,
 		explains: func(d difference) bool {
-			if !d.in("protect") {
-				return false
-			}
-			tried := d.previous.servicesOf("alert", "shadow", "try-narrow")
-			return slices.ContainsFunc(d.previous.servicesOf("enforce"), func(service string) bool {
-				return slices.Contains(tried, service) && !slices.Contains(d.current.servicesOf("enforce"), service)
-			})
+			tries := d.in("protect") && len(d.current.servicesOf("alert", "shadow", "try-narrow")) > 0
+			return tries && hasMore(d.previous.servicesOf("enforce"), d.current.servicesOf("enforce"))
 		},
+	},
+	{
+		since: "v0.9.0", commands: "`protect`",
+		result: "The answer to a `wide` question no longer waits for a run that only writes the policies of other services, so its step can come one run earlier.",
+		leaves: otherVerdicts,
+		explains: func(d difference) bool {
+			answers := d.in("protect") && strings.Contains(d.current.flag("--answer"), "wide:")
+			return answers && hasMore(d.current.servicesOf("try-narrow", "revise"), d.previous.servicesOf("try-narrow", "revise"))
+		},
+	},
+	{
+		since: "v0.9.0", commands: "`protect --close-node`",
+		result: "The time for which a service with probes waits excludes the time in which its daemon was down.",
 	},
 	{
 		since: "v0.9.0", commands: "`protect --lookups`",
@@ -63,6 +71,30 @@ var corrections = []*correction{
 		},
 	},
 	{
+		since: "v0.9.0", commands: "`allow` of an alert",
+		result: "For a denied lookup, it allows only the lookup, and no longer TCP port 443. The call that follows raises its own alert.",
+		leaves: otherVerdicts,
+		explains: func(d difference) bool {
+			return d.in("allow", "alerts allow") && d.subject != ofExitCode && slices.ContainsFunc(d.current.Subjects, isName)
+		},
+	},
+	{
+		since: "v0.9.0", commands: "`review`, `protect`",
+		result: "A denied lookup has a `rule` only if a Deny rule covers every port.",
+		explains: func(d difference) bool {
+			lacksRule := d.in("review", "protect") && strings.HasSuffix(d.subject, "[].rule") && d.got == nil
+			return lacksRule && strings.Contains(d.current.stdout, `"lookup"`)
+		},
+	},
+	{
+		since: "v0.9.0", commands: "`alerts`",
+		result: "An alert suggests no command for a call that a Deny rule matches, or for an address whose lookup the daemon may have missed. The commands of an incident's first alert decide only the calls of its own client.",
+		explains: func(d difference) bool {
+			lacksAdvice := d.got == nil && (strings.HasSuffix(d.subject, ".details.commands") || strings.HasSuffix(d.subject, ".fix"))
+			return lacksAdvice && (strings.Contains(d.current.stdout, `"deniedByRule"`) || strings.Contains(d.current.stdout, `"nameMissed"`))
+		},
+	},
+	{
 		since: "v0.9.0", commands: "`alerts ack`",
 		result: "It exits with 0 for the alert about the emergency switch, which stays open until the switch is lifted.",
 		explains: func(d difference) bool {
@@ -77,6 +109,14 @@ var corrections = []*correction{
 	{
 		since: "v0.9.0", commands: "selectors, modes",
 		result: "They match a CI job, a hook or a workflow by the name that any release gave to its service, on every node.",
+	},
+	{
+		since: "v0.9.0", commands: "`bulkheadd`",
+		result: "If its configuration file has become empty, it keeps the last valid configuration and raises an alert. To select the defaults, write `{}` or remove the file.",
+	},
+	{
+		since: "v0.9.0", commands: "failure policy `auto`",
+		result: "While nothing is enforced, containers also start without the daemon after a quiet host has rebooted.",
 	},
 
 	{
@@ -148,11 +188,26 @@ var corrections = []*correction{
 		},
 	},
 	{
+		since: "v0.8.0", commands: "`policy history`",
+		result: "In Kubernetes, the objects that one command has written are always one row.",
+		explains: func(d difference) bool {
+			isAboutRows := slices.Contains([]string{"[]", "[].created", "[].changed", "[].removed", "[].modes"}, d.subject)
+			return d.in("policy history") && isAboutRows && d.joinsRows()
+		},
+	},
+	{
 		since: "v0.8.0", commands: "`policy generate`, lists",
 		result: "The jobs of a CI runner are [one service](../reference/modes.md#services) with a new name, such as `gitlab-project-42-build`.",
 		explains: func(d difference) bool {
 			want, got := d.texts()
 			return d.isOfJSON() && strings.Contains(want, "runner-project-") && strings.Contains(got, "gitlab-project-")
+		},
+	},
+	{
+		since: "v0.8.0", commands: "`policy simulate`",
+		result: "It checks [the order of a commit](../reference/policy-tools.md#the-order-of-a-commit), and a gap fails `--strict`. Argo CD applies the rules that `--out` writes before the workloads.",
+		explains: func(d difference) bool {
+			return strings.HasPrefix(d.step, "sync-release ") && d.subject == ofPackets && d.got == true
 		},
 	},
 	{

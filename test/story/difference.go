@@ -12,6 +12,7 @@ type outcome struct {
 	commands []typedCommand
 	matrix   matrix        // after the step
 	sent     map[call]bool // the calls that were made with real packets, and whether they passed
+	isIdle   bool          // the step has not found what it is about in the outputs
 }
 
 // The subjects of the differences that are not about a JSON value.

@@ -38,8 +38,8 @@ var varyingParts = []struct {
 // firstTimedNumber is less than the number of any change in Kubernetes, which is derived from its time.
 const firstTimedNumber = 1e8
 
-// proseKeys have text for people even if it is short. Any other string is prose from sentenceWords words on.
-var proseKeys = []string{"reason", "text", "message", "summary", "note", "notes", "warnings", "why", "fix", "problem"}
+// proseKeys have text for people from two words on, and any other key from sentenceWords. A single word is a value.
+var proseKeys = []string{"reason", "text", "message", "summary", "notes", "warnings", "why", "fix", "problem", "risks", "scope", "removes"}
 
 const sentenceWords = 4
 
@@ -55,6 +55,13 @@ func compareJSON(previous, current string) []changedValue {
 	want := decodeAll(previous)
 	if want == nil {
 		return nil
+	}
+
+	// A command may end before the nodes have confirmed its change, and then says so.
+	if result, _ := want.(object); result["unconfirmed"] != nil && result["protection"] != nil {
+		for _, key := range []string{"unconfirmed", "protection", "warnings"} {
+			delete(result, key)
+		}
 	}
 	return compareValues("", want, decodeAll(current))
 }
@@ -183,7 +190,8 @@ func isText(path string, v any) bool {
 	if text == "" || isManifest(text) {
 		return false
 	}
-	return slices.Contains(proseKeys, key) || argumentsOf(text) != nil || len(strings.Fields(text)) >= sentenceWords
+	words := len(strings.Fields(text))
+	return words >= sentenceWords || words > 1 && slices.Contains(proseKeys, key) || argumentsOf(text) != nil
 }
 
 func isManifest(text string) bool { return strings.Contains("\n"+text, "\napiVersion: ") }

@@ -26,6 +26,7 @@ func TestCompareJSON(t *testing.T) {
 		{"another count", `{"created":1}`, `{"created":2}`, []string{".created"}},
 		{"another boolean", `{"done":true}`, `{"done":false}`, []string{".done"}},
 		{"another enumeration value", `[{"cause":"kubernetes"}]`, `[{"cause":"undo of 5"}]`, []string{"[].cause"}},
+		{"another reason of one word", `{"reason":"removed"}`, `{"reason":"down"}`, []string{".reason"}},
 		{"an emptied list", `{"expiring":["web is in quarantine until noon"]}`, `{"expiring":[]}`, []string{".expiring[]"}},
 		{"an emptied sentence", `{"reason":"db has no policy"}`, `{"reason":""}`, []string{".reason"}},
 		{"a lost element", `["shop/db","shop/web"]`, `["shop/web"]`, []string{"[]"}},

@@ -33,10 +33,12 @@ func stepsOf(s story) source {
 // record plays a story with some programs, beginning with some policy files.
 func record(s story, steps source, with programs, folder fstest.MapFS) *recording {
 	r, p := &recording{}, newPlayer(with)
-	turns, commands := 0, 0
+	turns, commands, idle := 0, 0, 0
 	p.witness = func(step string) {
-		r.outcomes = append(r.outcomes, p.outcomeOf(step, turns, commands))
-		turns, commands = len(p.past), len(p.typed)
+		o := p.outcomeOf(step, turns, commands)
+		o.isIdle = p.idleFollows > idle
+		r.outcomes = append(r.outcomes, o)
+		turns, commands, idle = len(p.past), len(p.typed), p.idleFollows
 		p.keepsCalling = false // what traffic in flight teaches depends on timing
 	}
 
@@ -84,13 +86,14 @@ func readFolder(dir string) fstest.MapFS {
 	return files
 }
 
-// playable returns the story that the recorded release can play, which ends before a mishap. A step that the release refuses
-// as wrong usage needs a command or a flag of a later one, so no script for it has that step.
+// playable returns the story that the recorded release can play, which ends before a mishap. No script for that release has a
+// step that needs a command, a flag or an output of a later one.
 func (r *recording) playable() (s story, refused []string) {
 	s = r.story
 	s.steps = nil
 	for _, o := range r.outcomes[:min(len(r.outcomes), len(r.story.steps))] {
-		if slices.ContainsFunc(o.commands, func(c typedCommand) bool { return c.code == exitUsage }) {
+		isUnknown := slices.ContainsFunc(o.commands, func(c typedCommand) bool { return c.code == exitUsage })
+		if isUnknown || o.isIdle && len(o.commands) > 0 {
 			refused = append(refused, o.step)
 		} else {
 			s.steps = append(s.steps, o.step)

@@ -159,6 +159,12 @@ func (r *twoReleases) playPrevious(t *testing.T, s story, steps source, folder f
 			return played
 		case attempt == maxAttempts:
 			t.Fatalf("the previous release cannot play the story:\n%v", played.result)
+		case len(played.outcomes) == 0 && s.kernel != "":
+			t.Logf("the story has the running kernel, because the previous release cannot simulate %s: %v", s.kernel, played.mishap)
+			s.kernel = ""
+			continue
+		case len(played.outcomes) == 0 && hadMishap:
+			t.Fatalf("the previous release cannot begin the story:\n%v", played.result)
 		case played.mishap != nil && !hadMishap: // it may be due to timing
 			t.Logf("the previous release plays again after a mishap: %v", played.mishap)
 			hadMishap = true
