@@ -32,14 +32,19 @@ var corrections = []*correction{
 	},
 	{
 		since: "v0.9.0", commands: "`protect --lookups`",
-		result: "The list stays in the policy `SERVICE-lookups`. v0.8.0 merged it into the service's policy; `policy get` and `policy delete` of `SERVICE-lookups` also find such a list.",
+		result: "The list stays in the policy `SERVICE-lookups`. v0.8.0 merged it into the service's policy.",
 		leaves: otherPolicies,
 		explains: func(d difference) bool {
-			if d.in("policy get", "policy delete") {
-				return d.exits(exitError, 0) && strings.HasSuffix(d.previous.subject(), "-lookups")
-			}
 			want, got := d.texts()
 			return d.in("protect") && d.subject == ".steps[].policies[].metadata.name" && got == want+"-lookups"
+		},
+	},
+	{
+		since: "v0.9.0", commands: "`policy get`, `policy delete`",
+		result: "They find `SERVICE-lookups` also if v0.8.0 has merged that list.",
+		leaves: otherVerdicts,
+		explains: func(d difference) bool {
+			return d.in("policy get", "policy delete") && d.exits(exitError, 0) && strings.HasSuffix(d.previous.subject(), "-lookups")
 		},
 	},
 	{
@@ -169,6 +174,12 @@ var corrections = []*correction{
 			id, _ := d.added(".questions")["id"].(string)
 			return d.in("protect") && (strings.HasPrefix(id, "unidentified:") || strings.Contains(d.current.flag("--answer"), "unidentified:"))
 		},
+	},
+	{
+		since: "v0.8.0", commands: "`protect`",
+		result:   "The policy of a webhook also admits the konnectivity agents through which the API server can call it.",
+		leaves:   otherPolicies,
+		explains: func(d difference) bool { return d.added(".steps[].rules")["reason"] == "api-server-agent" },
 	},
 	{
 		since: "v0.8.0", commands: "`alerts quarantine`",

@@ -17,7 +17,7 @@ import (
 var varyingKeys = []string{"version", "pid", "counters", "process", "passed"}
 
 // varyingPaths matches the paths of other values that vary. They only have to be present.
-var varyingPaths = regexp.MustCompile(`\.watched$`)
+var varyingPaths = regexp.MustCompile(`\.(watched|token)$`)
 
 // alertID matches the ID of an alert. That of some kinds depends on the time.
 var alertID = regexp.MustCompile(`^[0-9a-z]{6}$`)

@@ -39,7 +39,6 @@ func record(s story, steps source, with programs, folder fstest.MapFS) *recordin
 		o.isIdle = p.idleFollows > idle
 		r.outcomes = append(r.outcomes, o)
 		turns, commands, idle = len(p.past), len(p.typed), p.idleFollows
-		p.keepsCalling = false // what traffic in flight teaches depends on timing
 	}
 
 	r.result = p.perform(s, func(p *player, take func(...string)) {
@@ -47,10 +46,16 @@ func record(s story, steps source, with programs, folder fstest.MapFS) *recordin
 		if len(folder) > 0 {
 			must(os.CopyFS(dir, folder))
 		}
-		steps(r)(p, take)
+		steps(r)(p, func(steps ...string) { take(filter(steps, isComparable)...) })
 		r.folder = readFolder(dir)
 	})
 	return r
+}
+
+// isComparable reports whether two releases have to agree on a step. What traffic in flight teaches depends on timing, and
+// the prompts of a terminal are for people.
+func isComparable(step string) bool {
+	return step != "keep-calling" && !strings.HasPrefix(step, "attend ")
 }
 
 // outcomeOf returns what has happened since the player had some number of turns and of commands.
