@@ -130,13 +130,13 @@ var corrections = []*correction{
 		explains: func(d difference) bool { return d.in("allow", "deny") && d.exits(0, exitNotYet) },
 	},
 	{
-		since: "v0.8.0", commands: "`allow` of an alert",
-		result: "For a client without a policy, it writes `CLIENT-allowed` instead of `CLIENT-to-SERVER`.",
+		since: "v0.8.0", commands: "`allow` of an alert, `protect`",
+		result: "A rule for a client without a policy goes into `CLIENT-allowed` instead of `CLIENT-to-SERVER`.",
 		leaves: otherPolicies,
 		explains: func(d difference) bool {
 			want, got := d.texts()
 			client, _, isPair := strings.Cut(want, "-to-")
-			return d.in("allow", "alerts allow") && d.subject == ".edits[].name" && isPair && got == client+"-allowed"
+			return d.in("allow", "alerts allow", "protect") && strings.HasSuffix(d.subject, ".name") && isPair && got == client+"-allowed"
 		},
 	},
 	{

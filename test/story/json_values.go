@@ -16,8 +16,8 @@ import (
 // varyingKeys have values that depend on the build, the machine or timing. They may even be zero, and so absent.
 var varyingKeys = []string{"version", "pid", "counters", "process", "passed"}
 
-// varyingPaths matches the paths of other values that vary. They only have to be present.
-var varyingPaths = regexp.MustCompile(`\.(watched|token)$`)
+// varyingPaths matches other values that vary, such as counts that include a repeated packet. They only have to be present.
+var varyingPaths = regexp.MustCompile(`\.(watched|token|seconds|count|bytes)$`)
 
 // alertID matches the ID of an alert. That of some kinds depends on the time.
 var alertID = regexp.MustCompile(`^[0-9a-z]{6}$`)
@@ -86,6 +86,10 @@ func decodeAll(text string) any {
 }
 
 func compareValues(path string, want, got any) []changedValue {
+	if got != nil && varyingPaths.MatchString(path) {
+		return nil
+	}
+
 	isSame := false
 	switch want := want.(type) {
 	case nil:
@@ -172,7 +176,7 @@ func compareStrings(path, want, got string) []changedValue {
 		isSame = parseCommand(argumentsOf(want)).verb == parseCommand(argumentsOf(got)).verb
 	case strings.HasSuffix(path, ".id") && alertID.MatchString(want):
 		isSame = alertID.MatchString(got)
-	case isText(path, want) || varyingPaths.MatchString(path):
+	case isText(path, want):
 		isSame = got != ""
 	default:
 		isSame = withoutVaryingParts(want) == withoutVaryingParts(got)

@@ -10,6 +10,7 @@ script protect -n shop --accept traffic,start --yes
 script protect -n shop --lookups --yes
 script protect -n shop --lookups --yes
 stranger shop/web db.vendor.example lookup
+await-alert denied-lookup
 script flows
 script policy get shop/web-lookups
 script policy delete shop/web-lookups --yes
