@@ -1,0 +1,246 @@
+package story
+
+import (
+	"slices"
+	"strings"
+)
+
+// corrections has all results that differ from those of earlier releases on purpose, the latest release first. The table in
+// docs/guides/upgrade.md is generated from it.
+var corrections = []*correction{
+	{
+		since: "v0.9.0", commands: "`protect`",
+		result: "The run that first tries a service's policy does not enforce it. Run `protect` again.",
+		leaves: otherVerdicts,
+		explains: func(d difference) bool {
+			tries := d.in("protect") && len(d.current.servicesOf("alert", "shadow", "try-narrow")) > 0
+			return tries && hasMore(d.previous.servicesOf("enforce"), d.current.servicesOf("enforce"))
+		},
+	},
+	{
+		since: "v0.9.0", commands: "`protect`",
+		result: "The answer to a `wide` question no longer waits for a run that only writes the policies of other services, so its step can come one run earlier.",
+		leaves: otherVerdicts,
+		explains: func(d difference) bool {
+			answers := d.in("protect") && strings.Contains(d.current.flag("--answer"), "wide:")
+			return answers && hasMore(d.current.servicesOf("try-narrow", "revise"), d.previous.servicesOf("try-narrow", "revise"))
+		},
+	},
+	{
+		since: "v0.9.0", commands: "`protect --close-node`",
+		result: "The time for which a service with probes waits excludes the time in which its daemon was down.",
+	},
+	{
+		since: "v0.9.0", commands: "`protect --lookups`",
+		result: "The list stays in the policy `SERVICE-lookups`. v0.8.0 merged it into the service's policy.",
+		leaves: otherPolicies,
+		explains: func(d difference) bool {
+			want, got := d.texts()
+			return d.in("protect") && d.subject == ".steps[].policies[].metadata.name" && got == want+"-lookups"
+		},
+	},
+	{
+		since: "v0.9.0", commands: "`policy get`, `policy delete`",
+		result: "They find `SERVICE-lookups` also if v0.8.0 has merged that list.",
+		leaves: otherVerdicts,
+		explains: func(d difference) bool {
+			return d.in("policy get", "policy delete") && d.exits(exitError, 0) && strings.HasSuffix(d.previous.subject(), "-lookups")
+		},
+	},
+	{
+		since: "v0.9.0", commands: "`policy apply`, `policy delete`",
+		result: "Replacing a service's policy by a file without `--prune` keeps what `protect --lookups` or `--close-node` has restricted. Deleting that policy leaves `SERVICE-lookups`.",
+		leaves: otherVerdicts,
+		explains: func(d difference) bool {
+			if !d.in("policy apply", "policy delete") || d.previous.has("--prune") {
+				return false
+			}
+			want, got := d.texts()
+			isSeparate := strings.HasSuffix(got, "-lookups") || strings.HasSuffix(got, "-node")
+			return d.deniesLookup() || d.subject == ".created[]" && want == "" && isSeparate
+		},
+	},
+	{
+		since: "v0.9.0", commands: "`mode -n`",
+		result: "In Kubernetes, `default` and `enforce` restore the modes of the services that `alert` or `learn` has replaced. If that blocks recorded calls, it needs `--yes`.",
+		leaves: otherVerdicts,
+		explains: func(d difference) bool {
+			return d.previous.setsNamespace("default", "enforce") && (d.raisesMode() || d.exits(0, exitRefused))
+		},
+	},
+	{
+		since: "v0.9.0", commands: "`policy history`",
+		result: "In Kubernetes, the `cause` of a change of objects is `kubernetes`, as before v0.8.0. The field `command` has the value of v0.8.0.",
+		explains: func(d difference) bool {
+			return d.in("policy history") && d.subject == "[].cause" && d.got == "kubernetes"
+		},
+	},
+	{
+		since: "v0.9.0", commands: "`allow` of an alert",
+		result: "For a denied lookup, it allows only the lookup, and no longer TCP port 443. The call that follows raises its own alert.",
+		leaves: otherVerdicts,
+		explains: func(d difference) bool {
+			return d.in("allow", "alerts allow") && d.subject != ofExitCode && slices.ContainsFunc(d.current.Subjects, isName)
+		},
+	},
+	{
+		since: "v0.9.0", commands: "`review`, `protect`",
+		result: "A denied lookup has a `rule` only if a Deny rule covers every port.",
+		explains: func(d difference) bool {
+			lacksRule := d.in("review", "protect") && strings.HasSuffix(d.subject, "[].rule") && d.got == nil
+			return lacksRule && strings.Contains(d.current.stdout, `"lookup"`)
+		},
+	},
+	{
+		since: "v0.9.0", commands: "`alerts`",
+		result: "An alert suggests no command for a call that a Deny rule matches, or for an address whose lookup the daemon may have missed. The commands of an incident's first alert decide only the calls of its own client.",
+		explains: func(d difference) bool {
+			lacksAdvice := d.got == nil && (strings.HasSuffix(d.subject, ".details.commands") || strings.HasSuffix(d.subject, ".fix"))
+			return lacksAdvice && (strings.Contains(d.current.stdout, `"deniedByRule"`) || strings.Contains(d.current.stdout, `"nameMissed"`))
+		},
+	},
+	{
+		since: "v0.9.0", commands: "`alerts ack`",
+		result: "It exits with 0 for the alert about the emergency switch, which stays open until the switch is lifted.",
+		explains: func(d difference) bool {
+			return d.in("alerts ack") && d.exits(exitRefused, 0) && strings.Contains(d.current.stdout, `"staysOpen"`)
+		},
+	},
+	{
+		since: "v0.9.0", commands: "`status`, `alerts`",
+		result:   "As before v0.8.0, `expiring` lists the quarantines of users, and the alert of one has a response with `quarantineUntil`.",
+		explains: func(d difference) bool { return d.added("[].details.responses")["quarantineUntil"] != nil },
+	},
+	{
+		since: "v0.9.0", commands: "selectors, modes",
+		result: "They match a CI job, a hook or a workflow by the name that any release gave to its service, on every node.",
+	},
+	{
+		since: "v0.9.0", commands: "`bulkheadd`",
+		result: "If its configuration file has become empty, it keeps the last valid configuration and raises an alert. To select the defaults, write `{}` or remove the file.",
+	},
+	{
+		since: "v0.9.0", commands: "failure policy `auto`",
+		result: "While nothing is enforced, containers also start without the daemon after a quiet host has rebooted.",
+	},
+
+	{
+		since: "v0.8.0", commands: "`allow`, `deny`",
+		result:   "They exit with 4 if the decision is recorded, but [policy does not follow it yet](../reference/previews.md#where-a-rule-is-written).",
+		explains: func(d difference) bool { return d.in("allow", "deny") && d.exits(0, exitNotYet) },
+	},
+	{
+		since: "v0.8.0", commands: "`allow` of an alert, `protect`",
+		result: "A rule for a client without a policy goes into `CLIENT-allowed` instead of `CLIENT-to-SERVER`.",
+		leaves: otherPolicies,
+		explains: func(d difference) bool {
+			want, got := d.texts()
+			client, _, isPair := strings.Cut(want, "-to-")
+			return d.in("allow", "alerts allow", "protect") && strings.HasSuffix(d.subject, ".name") && isPair && got == client+"-allowed"
+		},
+	},
+	{
+		since: "v0.8.0", commands: "`undo --out`",
+		result: "Without a number, it exits with 3 while the folder has new rules, or removals by `--out`, that are not applied.",
+		leaves: otherVerdicts,
+		explains: func(d difference) bool {
+			return d.in("undo") && d.previous.has("--out") && len(d.previous.args) == 0 && d.exits(0, exitRefused)
+		},
+	},
+	{
+		since: "v0.8.0", commands: "`adopt --all`, `doctor`",
+		result: "They cover all nodes, and fail if a node with workloads does not answer.",
+	},
+	{
+		since: "v0.8.0", commands: "`protect`",
+		result: "It exits with 4 if another rule defeats an answer, or a step has an unintended [consequence](../reference/previews.md#consequences).",
+		leaves: otherVerdicts,
+		explains: func(d difference) bool {
+			isDefeated := func(w wait) bool { return w.Answer != "" }
+			return d.in("protect") && d.exits(0, exitNotYet) && slices.ContainsFunc(d.current.Waits, isDefeated)
+		},
+	},
+	{
+		since: "v0.8.0", commands: "`protect`",
+		result:   "A service waits for an answer to the new [questions](protect.md#questions) `ports`, `remote-ports` and `runs`, and every run exits with 4 until then. Pass `--answer`.",
+		leaves:   otherVerdicts,
+		explains: func(d difference) bool { return d.in("protect") && d.current.asks("ports", "remote-ports", "runs") },
+	},
+	{
+		since: "v0.8.0", commands: "`protect`",
+		result: "It asks about `unidentified` clients. Without an answer, a script allows their addresses as before.",
+		leaves: otherVerdicts,
+		explains: func(d difference) bool {
+			id, _ := d.added(".questions")["id"].(string)
+			return d.in("protect") && (strings.HasPrefix(id, "unidentified:") || strings.Contains(d.current.flag("--answer"), "unidentified:"))
+		},
+	},
+	{
+		since: "v0.8.0", commands: "`protect`",
+		result:   "The policy of a webhook also admits the konnectivity agents through which the API server can call it.",
+		leaves:   otherPolicies,
+		explains: func(d difference) bool { return d.added(".steps[].rules")["reason"] == "api-server-agent" },
+	},
+	{
+		since: "v0.8.0", commands: "`alerts quarantine`",
+		result:   "The quarantine also blocks DNS lookups.",
+		explains: func(d difference) bool { return d.in("alerts quarantine") && d.deniesLookup() },
+	},
+	{
+		since: "v0.8.0", commands: "`mode -n`",
+		result: "In Kubernetes, `alert` and `learn` also open the services that have a mode of their own.",
+		leaves: otherVerdicts,
+		explains: func(d difference) bool {
+			return d.previous.setsNamespace("alert", "learn") && d.subject == ofMode && d.got == d.previous.mode()
+		},
+		isEndedBy: func(corrected, next outcome) bool {
+			project := corrected.commands[0].project()
+			return slices.ContainsFunc(next.commands, func(c typedCommand) bool { return c.setsNamespace("default") && c.project() == project })
+		},
+	},
+	{
+		since: "v0.8.0", commands: "`policy history`",
+		result: "In Kubernetes, the objects that one command has written are always one row.",
+		explains: func(d difference) bool {
+			isAboutRows := slices.Contains([]string{"[]", "[].created", "[].changed", "[].removed", "[].modes"}, d.subject)
+			return d.in("policy history") && isAboutRows && d.joinsRows()
+		},
+	},
+	{
+		since: "v0.8.0", commands: "`policy generate`, lists",
+		result: "The jobs of a CI runner are [one service](../reference/modes.md#services) with a new name, such as `gitlab-project-42-build`.",
+		explains: func(d difference) bool {
+			want, got := d.texts()
+			return d.isOfJSON() && strings.Contains(want, "runner-project-") && strings.Contains(got, "gitlab-project-")
+		},
+	},
+	{
+		since: "v0.8.0", commands: "`policy simulate`",
+		result: "It checks [the order of a commit](../reference/policy-tools.md#the-order-of-a-commit), and a gap fails `--strict`. Argo CD applies the rules that `--out` writes before the workloads.",
+		explains: func(d difference) bool {
+			return strings.HasPrefix(d.step, "sync-release ") && d.subject == ofPackets && d.got == true
+		},
+	},
+	{
+		since: "v0.8.0", commands: "previews",
+		result: "If only some outside clients of a port break, they name those addresses instead of `world`.",
+		explains: func(d difference) bool {
+			_, got := d.texts()
+			return strings.HasSuffix(d.subject, ".breaks[].client") && d.want == "world" && got != "" && !isService(got)
+		},
+	},
+	{
+		since: "v0.8.0", commands: "`alerts`",
+		result:   "It lists an alert of the kind `emergency` while the emergency switch is on.",
+		explains: func(d difference) bool { return d.in("alerts") && d.added("")["kind"] == "emergency" },
+	},
+	{
+		since: "v0.8.0", commands: "`flows`",
+		result:   "It lists denied DNS lookups, whose `event` and `protocol` are `lookup`.",
+		explains: func(d difference) bool { return d.in("flows") && d.added("")["protocol"] == "lookup" },
+	},
+	{
+		since: "v0.8.0", commands: "`flows`",
+		result: "Without `--since` and `--until`, a repeated denial has its own time and is the newest row.",
+	},
+}
