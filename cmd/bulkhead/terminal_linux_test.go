@@ -122,7 +122,8 @@ func TestTerminal(t *testing.T) {
 	}
 
 	t.Setenv("NO_COLOR", "")
-	want := strings.NewReplacer("Now allowed:", "\x1b[32mNow allowed:\x1b[0m", "No longer allowed:", "\x1b[31mNo longer allowed:\x1b[0m",
+	want := strings.NewReplacer("Would allow:", "\x1b[32mWould allow:\x1b[0m",
+		"Would no longer allow:", "\x1b[31mWould no longer allow:\x1b[0m",
 		"warning ", "\x1b[33mwarning\x1b[0m ").Replace(plain)
 	if got := show(); got != want || strings.Count(got, "\x1b[0m") != 3 {
 		t.Errorf("with color: got %q, want %q with three colored words", got, want)

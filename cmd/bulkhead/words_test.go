@@ -251,5 +251,5 @@ func TestUndoWritesFilesWithTextOutput(t *testing.T) {
 	h.write("files/db.yaml", h.must("policy get shop/db"))
 
 	h.expect("undo --out DIR/files", 0, "policy delete .*shop-web-allowed")
-	h.expect("policy apply -f DIR/files --dry-run", 0, "^No longer allowed: calls to shop/db from shop/web on TCP/80")
+	h.expect("policy apply -f DIR/files --dry-run", 0, "^Would no longer allow: calls to shop/db from shop/web on TCP/80")
 }

@@ -135,21 +135,6 @@ func (env *Env) ShowEdge(e api.Edge) api.Edge {
 	return e
 }
 
-// ShowEffect returns a copy of an effect, which may be nil, with display names.
-func (env *Env) ShowEffect(e *api.Effect) *api.Effect {
-	if e == nil {
-		return nil
-	}
-	out := *e
-	out.Changes = slices.Clone(e.Changes)
-	for i := range out.Changes {
-		c := &out.Changes[i]
-		c.Service = env.showOr(c.Display.Service, c.Service)
-		c.Peer, c.Except = env.ShowPeer(c.Peer, c.Except, c.Display)
-	}
-	return &out
-}
-
 // ShowRules returns a copy of proposed rules with display names.
 func (env *Env) ShowRules(rules []api.ProposedRule) []api.ProposedRule {
 	out := slices.Clone(rules)

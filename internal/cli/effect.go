@@ -3,85 +3,80 @@ package cli
 import (
 	"context"
 	"errors"
-	"fmt"
-	"io"
-	"slices"
+	"strings"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/policytools/folder"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/advice"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/terminal"
-	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// maxEffectLines limits the effect of a user's own files, unless the output is wide.
-const maxEffectLines = 20
+// Tense states whether the change that a printer describes has been made.
+type Tense bool
 
-// PrintEffect prints the beginning of an effect, which may be nil.
-func (env *Env) PrintEffect(w io.Writer, e *api.Effect) {
-	lines := env.EffectLines(e)
-	if more := CountChanges(lines) - maxEffectLines; more > 1 && env.Output != "wide" {
-		lines = Shorten(lines, maxEffectLines, fmt.Sprintf("… and %d more changes of permissions; -o wide lists them", more))
-	}
-	PrintEffectLines(env.Printer(w), "", lines)
-}
+// The tenses.
+const (
+	Proposed Tense = false // in a preview, before a prompt, or for files that are not applied
+	Made     Tense = true
+)
 
-// EffectLines is like the function [EffectLines], with display names. Brief output has a call once, not at both of its ends.
-func (env *Env) EffectLines(e *api.Effect) []EffectLine {
-	if e = env.ShowEffect(e); e != nil && env.Brief() {
-		callOf := func(client, server string, c api.PermissionChange) string {
-			return fmt.Sprintf("%q %q %q %q %v %q", client, server, c.Gains, c.Loses, c.Temporary, c.Except)
-		}
-		atClient := map[string]bool{}
-		for _, c := range e.Changes {
-			if c.Direction == policy.Egress.String() {
-				atClient[callOf(c.Service, c.Peer, c)] = true
-			}
-		}
-		e.Changes = slices.DeleteFunc(e.Changes, func(c api.PermissionChange) bool {
-			return c.Direction == policy.Ingress.String() && atClient[callOf(c.Peer, c.Service, c)]
-		})
-	}
-	return EffectLines(e)
-}
-
-// PrintUndo ends the output of a change with the command that reverts it. done means that it has achieved all that was asked.
-func (env *Env) PrintUndo(undo string, done bool) {
-	label := "To revert this change: "
-	if done {
-		label = "Done. " + label
-	}
-	env.Stdout().Verbatim(label, undo)
+// effectLabels begin the lines of an effect.
+var effectLabels = map[Tense]map[terminal.Tone]string{
+	Proposed: {terminal.Gain: "Would allow: ", terminal.Loss: "Would no longer allow: "},
+	Made:     {terminal.Gain: "Now allowed: ", terminal.Loss: "No longer allowed: "},
 }
 
 // EffectLine describes the permissions that one end gains or loses.
 type EffectLine struct {
-	Tone terminal.Tone // Gain, Loss, or none for a remark on the list
-	Text string
+	Tone   terminal.Tone // Gain, Loss, or none for a remark on the list
+	Text   string
+	Detail bool // another line has the same calls, at their client
 }
 
-// CountChanges returns the number of lines that are gains or losses. They precede the remarks.
-func CountChanges(lines []EffectLine) int {
-	if i := slices.IndexFunc(lines, func(l EffectLine) bool { return effectLabels[l.Tone] == "" }); i >= 0 {
-		return i
+// maxEffectLines is the number of gains and losses beyond which [PrintEffect] prints them as details.
+const maxEffectLines = 20
+
+// PrintEffect prints an effect, which may be nil. The end of a long one is a detail.
+func PrintEffect(v View, e *api.Effect, t Tense) {
+	lines := EffectLines(v.Platform, e)
+	changes := 0
+	for i, l := range lines {
+		if l.Tone != "" && !l.Detail {
+			changes++
+			lines[i].Detail = changes > maxEffectLines
+		}
 	}
-	return len(lines)
+	PrintEffectLines(v, lines, t)
+	v.Omitted("", changes-maxEffectLines)
 }
 
-// Shorten replaces all gains and losses but the first n by a remark. It keeps the other remarks.
-func Shorten(lines []EffectLine, n int, remark string) []EffectLine {
-	return slices.Concat(lines[:n], []EffectLine{{Text: remark}}, lines[CountChanges(lines):])
-}
-
-// effectLabels begin the lines of an effect.
-var effectLabels = map[terminal.Tone]string{terminal.Gain: "Now allowed: ", terminal.Loss: "No longer allowed: "}
-
-func (l EffectLine) String() string { return effectLabels[l.Tone] + l.Text }
-
-// PrintEffectLines prints each line after an indentation.
-func PrintEffectLines(p terminal.Printer, indent string, lines []EffectLine) {
+// PrintEffectLines prints lines of [EffectLines], however many there are.
+func PrintEffectLines(v View, lines []EffectLine, t Tense) {
 	for _, l := range lines {
-		p.Toned(l.Tone, indent+effectLabels[l.Tone], "%s", l.Text)
+		v.DetailIf(l.Detail).Toned(l.Tone, effectLabels[t][l.Tone], "%s", l.Text)
 	}
+}
+
+// UndoAdvice returns the command that reverts an applied change, if there is one. It has the short form of the number.
+func (env *Env) UndoAdvice(r api.ApplyResult) []advice.Advice {
+	if r.Undo == "" {
+		return nil
+	}
+	flags, hasNumber := strings.CutPrefix(r.Undo, command.UndoByNumber(r.Change).String())
+	if hasNumber {
+		r.Undo = command.Undo(r.Change).String() + flags
+	}
+	return []advice.Advice{{Command: env.Platform().Invoked(r.Undo), Purpose: advice.Undo, Change: r.Change}}
+}
+
+// PrintUndo ends the output of a change with the command that reverts it. done means that it has achieved all that was asked.
+func PrintUndo(v View, undo string, done bool) {
+	label := "To revert this change: "
+	if done {
+		label = "Done. " + label
+	}
+	v.Verbatim(label, undo)
 }
 
 // Folder reads the directory of --out for a patch. It returns nil if dir is empty.

@@ -12,17 +12,23 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// EffectLines describes an effect, which may be nil. Peers that change in the same way at one end share a line.
-func EffectLines(e *api.Effect) (lines []EffectLine) {
+// EffectLines describes an effect, which may be nil, with the names of a platform. Peers that change in the same way at one
+// end share a line.
+func EffectLines(p Platform, e *api.Effect) (lines []EffectLine) {
 	if e == nil {
 		return nil
 	}
-	for _, g := range groupPeers(e.Changes, func(c api.PermissionChange) string { return c.Gains }) {
-		lines = append(lines, EffectLine{terminal.Gain, quote.Text(g.String())})
+	add := func(tone terminal.Tone, changes []api.PermissionChange, isDetail bool) {
+		for _, g := range groupPeers(changes, tone) {
+			lines = append(lines, EffectLine{tone, quote.Text(g.String()), isDetail})
+		}
 	}
-	for _, g := range groupPeers(e.Changes, func(c api.PermissionChange) string { return c.Loses }) {
-		lines = append(lines, EffectLine{terminal.Loss, quote.Text(g.String())})
+	calls, repeated := splitRepeated(shownChanges(p, e.Changes))
+	for _, tone := range []terminal.Tone{terminal.Gain, terminal.Loss} {
+		add(tone, calls, false)
+		add(tone, repeated, true)
 	}
+
 	if e.Truncated {
 		lines = append(lines, EffectLine{Text: "… and more changes than one preview can list; preview the change in parts"})
 	}
@@ -30,6 +36,51 @@ func EffectLines(e *api.Effect) (lines []EffectLine) {
 		lines = append(lines, EffectLine{Text: "cluster-wide policies, which your role cannot read, may override this for calls that were not recorded"})
 	}
 	return lines
+}
+
+// shownChanges returns a copy of changes with display names. Those of the daemon also cover stand-ins, such as "every pod".
+func shownChanges(p Platform, changes []api.PermissionChange) []api.PermissionChange {
+	show := func(display, stored string) string {
+		if display == "" {
+			return p.End(stored)
+		}
+		return p.Name(display)
+	}
+	out := slices.Clone(changes)
+	for i, c := range changes {
+		out[i].Service = show(c.Display.Service, c.Service)
+		out[i].Peer = show(c.Display.Peer, c.Peer)
+		out[i].Except = nil
+		if c.Display.Except != nil {
+			c.Except = c.Display.Except
+		}
+		for _, name := range c.Except {
+			out[i].Except = append(out[i].Except, p.End(name))
+		}
+	}
+	return out
+}
+
+// splitRepeated separates the changes at servers that only repeat a change at their client.
+func splitRepeated(changes []api.PermissionChange) (calls, repeated []api.PermissionChange) {
+	callOf := func(client, server string, c api.PermissionChange) string {
+		return fmt.Sprintf("%q %q %q %q %v %q", client, server, c.Gains, c.Loses, c.Temporary, c.Except)
+	}
+	atClient := map[string]bool{}
+	for _, c := range changes {
+		if c.Direction == policy.Egress.String() {
+			atClient[callOf(c.Service, c.Peer, c)] = true
+		}
+	}
+
+	for _, c := range changes {
+		if c.Direction == policy.Ingress.String() && atClient[callOf(c.Peer, c.Service, c)] {
+			repeated = append(repeated, c)
+		} else {
+			calls = append(calls, c)
+		}
+	}
+	return calls, repeated
 }
 
 // PeerName spells out the peers "dns" and "world", which are not understood in a list of services.
@@ -62,10 +113,13 @@ type changedPeer struct {
 
 // groupPeers puts a peer for which nearly all ports change into the group for all ports. Separate lines that each say
 // "everything but" would seem to contradict each other.
-func groupPeers(changes []api.PermissionChange, portsOf func(api.PermissionChange) string) (groups []*peerGroup) {
+func groupPeers(changes []api.PermissionChange, tone terminal.Tone) (groups []*peerGroup) {
 	byEnd := map[changedEnd]*peerGroup{}
 	for _, c := range changes {
-		ports := portsOf(c)
+		ports := c.Gains
+		if tone == terminal.Loss {
+			ports = c.Loses
+		}
 		if ports == "" {
 			continue
 		}

@@ -1,7 +1,7 @@
 package cli
 
 import (
-	"slices"
+	"fmt"
 	"strings"
 	"testing"
 
@@ -35,8 +35,8 @@ func TestEffectLines(t *testing.T) {
 			"calls to shop/db from shop/web on TCP/80, for a limited time"},
 	} {
 		var got []string
-		for _, line := range EffectLines(&api.Effect{Changes: c.changes}) {
-			got = append(got, strings.TrimPrefix(line.String(), "No longer allowed: "))
+		for _, line := range EffectLines(Platform{}, &api.Effect{Changes: c.changes}) {
+			got = append(got, line.Text)
 		}
 		if text := strings.Join(got, "\n"); text != c.want {
 			t.Errorf("%s: got\n%s\nwant\n%s", c.name, text, c.want)
@@ -44,14 +44,24 @@ func TestEffectLines(t *testing.T) {
 	}
 }
 
-func TestShortenedEffectKeepsItsRemarks(t *testing.T) {
+func TestDetailsLiftTheLimitOfAnEffect(t *testing.T) {
+	const calls = maxEffectLines + 3
 	e := &api.Effect{Truncated: true, Overridable: true}
-	for _, ports := range []string{"TCP/1", "TCP/2", "TCP/3"} {
-		e.Changes = append(e.Changes, api.PermissionChange{Service: "shop/web", Direction: "egress", Peer: "world", Gains: ports})
+	for i := range calls {
+		ports := fmt.Sprint("TCP/", i+1)
+		e.Changes = append(e.Changes,
+			api.PermissionChange{Service: "shop/web", Direction: "egress", Peer: "shop/db", Gains: ports},
+			api.PermissionChange{Service: "shop/db", Direction: "ingress", Peer: "shop/web", Gains: ports})
 	}
-	want := []string{"TCP/1", "two more", "more changes than one preview", "cluster-wide policies"}
-	got := Shorten(EffectLines(e), 1, "two more")
-	if !slices.EqualFunc(got, want, func(l EffectLine, text string) bool { return strings.Contains(l.Text, text) }) {
-		t.Errorf("got %q, want lines with %q", got, want)
+
+	for details, want := range map[bool]int{false: maxEffectLines, true: 2 * calls} {
+		var out strings.Builder
+		PrintEffect(NewView(&out, Platform{}, details), e, Proposed)
+
+		got := out.String()
+		hasRemarks := strings.Contains(got, "more changes than one preview") && strings.Contains(got, "cluster-wide policies")
+		if strings.Count(got, "Would allow: ") != want || !hasRemarks || strings.Contains(got, "and 3"+OmissionNote) == details {
+			t.Errorf("details is %t: want %d gains, both remarks, and a note only if some are omitted:\n%s", details, want, got)
+		}
 	}
 }

@@ -173,7 +173,7 @@ func (env *Env) compareFolder(ctx context.Context, dir string, requested bool) (
 		} else {
 			env.Warn("%s lacks these parts of the active policies, so applying it would revert them:", dir)
 			env.printEdits(edits)
-			env.PrintEffect(env.Err, p.Effect)
+			PrintEffect(env.View(env.Err), p.Effect, Proposed)
 		}
 	}
 	if len(c.separate) > 0 {

@@ -3,7 +3,6 @@ package cli
 import (
 	"bufio"
 	"fmt"
-	"io"
 	"net/netip"
 	"slices"
 	"strings"
@@ -20,68 +19,75 @@ const LongReport = 20
 // maxEdgeNames limits the DNS names by which one outside server is shown.
 const maxEdgeNames = 3
 
-// PrintPreview prints the effect of a change on the observed edges.
-func (env *Env) PrintPreview(p api.Preview) {
-	fresh, denials := Denials(p.Denies)
+// PrintPreview prints what a change would do to the policies, the permissions and the observed edges.
+func PrintPreview(v View, p api.Preview) {
 	summary := fmt.Sprintf("%s would break, %s would open",
 		Plural(len(p.Breaks), "observed call", "observed calls"), Plural(len(p.Opens), "observed call", "observed calls"))
+	fresh, denials := Denials(p.Denies)
 	if denials != "" {
 		summary += "; " + denials
 	}
 	if len(p.Breaks)+len(fresh)+len(p.Opens) > LongReport {
-		env.Stdout().Prose("%s", summary)
-		fmt.Fprintln(env.Out)
+		v.Prose("%s", summary)
+		v.Line("")
 	}
 
 	// The policies are a detail, unless nothing else shows what changes.
-	brief := env.Brief() && (len(p.Modes) > 0 || p.Effect != nil && len(p.Effect.Changes) > 0)
+	policies := v.DetailIf(len(p.Modes) > 0 || p.Effect != nil && len(p.Effect.Changes) > 0)
 	for _, part := range []struct {
 		verb  string
 		names []string
 	}{{"create", p.Created}, {"change", p.Changed}, {"remove", p.Removed}} {
 		for _, name := range part.names {
-			if !brief {
-				fmt.Fprintf(env.Out, "would %s  %s\n", part.verb, name)
-			}
+			policies.Line("would %s  %s", part.verb, ShownPolicy(v.Platform, name))
 		}
 	}
 	for _, m := range ShownModes(p.Modes, p.DisplayModes) {
-		fmt.Fprintf(env.Out, "would set     %s\n", m)
+		v.Line("would set     %s", m)
 	}
-	env.PrintEffect(env.Out, p.Effect)
-	env.PrintRows("breaks", p.Breaks)
-	env.PrintRows("denies", fresh)
-	if env.Brief() && len(p.Opens) > LongReport { // the summary has counted them
-		env.PrintRows("opens", p.Opens[:LongReport])
-		env.Stdout().Prose("To list all calls that would open, add --details.")
-	} else {
-		env.PrintRows("opens", p.Opens)
+	PrintEffect(v, p.Effect, Proposed)
+	PrintFindings(v, p)
+	v.Detail().Prose("%s%s", summary, CaveatSummary(p.Risks, p.Incomplete))
+}
+
+// PrintFindings prints the observed edges, the warnings and the caveats of a preview. They are the same in both tenses.
+func PrintFindings(v View, p api.Preview) {
+	fresh, _ := Denials(p.Denies)
+	PrintRows(v, "breaks", p.Breaks)
+	PrintRows(v, "denies", fresh)
+	for i, e := range byServer(edgesOf(p.Opens)) {
+		PrintEdge(v.DetailIf(i >= LongReport), "opens", e)
 	}
+	v.Omitted("", len(p.Opens)-LongReport)
 	for _, e := range p.Unknown {
-		env.PrintEdge("unknown", EdgeOfRow(&api.PreviewRow{Edge: e, Reason: "one of its endpoints cannot be identified"}))
+		PrintEdge(v, "unknown", EdgeOfRow(&api.PreviewRow{Edge: e, Reason: "one of its endpoints cannot be identified"}))
 	}
+
 	for _, rule := range p.Unused {
-		if !env.Brief() {
-			env.Stdout().Item("unused  ", "%s: no observed connection needs it", rule)
-		}
+		name, part, _ := strings.Cut(rule, " ") // such as "shop/db ingress[1]"
+		v.Detail().Item("unused  ", "%s: no observed connection needs it", strings.TrimSpace(v.Name(name)+" "+part))
 	}
-	for _, w := range p.Warnings {
-		env.Stdout().Warning("warning  ", "%s", terminal.Message(w))
-	}
-	caveats := env.PrintCaveats(env.Out, p.Risks, p.Incomplete)
-	if !env.Brief() {
-		env.Stdout().Prose("%s%s", summary, caveats)
+	PrintWarnings(v, p.Warnings)
+	PrintCaveats(v, p.Risks, p.Incomplete)
+}
+
+// PrintWarnings prints Bulkhead's own warnings about a change.
+func PrintWarnings(v View, warnings []string) { printLabeled(v, "warning  ", warnings) }
+
+// PrintCaveats prints the limits of a preview.
+func PrintCaveats(v View, risks, incomplete []string) {
+	printLabeled(v, "risk  ", risks)
+	printLabeled(v, "incomplete  ", incomplete)
+}
+
+func printLabeled(v View, label string, sentences []string) {
+	for _, text := range sentences {
+		v.Warning(label, "%s", terminal.Message(v.Invoked(text)))
 	}
 }
 
-// PrintCaveats prints the limits of a preview, and returns the text to append to its summary line.
-func (env *Env) PrintCaveats(w io.Writer, risks, incomplete []string) (summary string) {
-	for _, text := range risks {
-		env.Printer(w).Warning("risk  ", "%s", terminal.Message(text))
-	}
-	for _, text := range incomplete {
-		env.Printer(w).Warning("incomplete  ", "%s", terminal.Message(text))
-	}
+// CaveatSummary returns the text to append to the summary of a preview with these limits.
+func CaveatSummary(risks, incomplete []string) (summary string) {
 	if len(risks) > 0 {
 		summary = "; " + Plural(len(risks), "risk", "risks")
 	}
@@ -112,37 +118,41 @@ func Denials(all []api.PreviewRow) (fresh []api.PreviewRow, text string) {
 	return fresh, text
 }
 
-// PrintRows is [Env.PrintEdges] for the rows of the daemon's preview.
-func (env *Env) PrintRows(verb string, rows []api.PreviewRow) {
+// PrintRows is [PrintEdges] for the rows of the daemon's preview.
+func PrintRows(v View, verb string, rows []api.PreviewRow) { PrintEdges(v, verb, edgesOf(rows)) }
+
+// PrintEdges prints each edge with [PrintEdge]. A long list is grouped by server.
+func PrintEdges(v View, verb string, edges []Edge) {
+	for _, e := range byServer(edges) {
+		PrintEdge(v, verb, e)
+	}
+}
+
+func edgesOf(rows []api.PreviewRow) []Edge {
 	edges := make([]Edge, len(rows))
 	for i := range rows {
 		edges[i] = EdgeOfRow(&rows[i])
 	}
-	env.PrintEdges(verb, edges)
+	return edges
 }
 
-// PrintEdges prints each edge with [Env.PrintEdge]. A long list is grouped by server.
-func (env *Env) PrintEdges(verb string, edges []Edge) {
-	if len(edges) > LongReport {
-		edges = slices.SortedStableFunc(slices.Values(edges), func(a, b Edge) int { return strings.Compare(a.Server, b.Server) })
+// byServer sorts a copy of a long list by server, and returns a short one as it is.
+func byServer(edges []Edge) []Edge {
+	if len(edges) <= LongReport {
+		return edges
 	}
-	for _, e := range edges {
-		env.PrintEdge(verb, e)
-	}
+	return slices.SortedStableFunc(slices.Values(edges), func(a, b Edge) int { return strings.Compare(a.Server, b.Server) })
 }
 
 // PrintEdge prints the effect on one edge, followed by the reason. Scripts match on verb.
-func (env *Env) PrintEdge(verb string, e Edge) {
-	server, seen := env.Show(e.Server), seenText(e)
+func PrintEdge(v View, verb string, e Edge) {
+	server, seen := v.End(e.Server), seenText(e)
 	if _, err := netip.ParseAddr(e.Server); err == nil && len(e.Names) > 0 {
 		server, seen = count.List(e.Names, maxEdgeNames), "at "+e.Server+", "+seen
 	}
-	env.Stdout().Toned(ToneOf(verb), verb+"  ", "%s → %s %s (%s)", env.Show(e.Client), server, PortOf(e.Protocol, e.Port), seen)
-	if env.Brief() && verb != "unknown" {
-		return
-	}
+	v.Toned(ToneOf(verb), verb+"  ", "%s → %s %s (%s)", v.End(e.Client), server, PortOf(e.Protocol, e.Port), seen)
 	for part := range strings.SplitSeq(e.Reason, "; ") {
-		env.Stdout().Item("         ", "%s", part)
+		v.DetailIf(verb != "unknown").Item("         ", "%s", part)
 	}
 }
 

@@ -10,8 +10,7 @@ import (
 
 func previewText(p api.Preview) string {
 	var out strings.Builder
-	env := NewEnv(nil, &out, &out)
-	env.PrintPreview(p)
+	PrintPreview(NewView(&out, Platform{}, true), p)
 	return out.String()
 }
 
@@ -43,9 +42,7 @@ func TestBriefPreviewLimitsOnlyOpenedCalls(t *testing.T) {
 	}
 	for brief, opens := range map[bool]int{true: LongReport, false: len(p.Opens)} {
 		var out strings.Builder
-		env := NewEnv(nil, &out, &out)
-		env.everyday = &everyday{brief: brief}
-		env.PrintPreview(p)
+		PrintPreview(NewView(&out, Platform{}, !brief), p)
 
 		got := out.String()
 		if strings.Count(got, "\nbreaks ") != len(p.Breaks) || strings.Count(got, "\nopens ") != opens || strings.Contains(got, "--details") != brief {

@@ -137,7 +137,7 @@ func (a *app) printAdditions(plan api.AlertChange) {
 			fmt.Fprint(a.Out, "+ "+line)
 		}
 	}
-	cli.PrintEffectLines(a.Stdout(), "", a.EffectLines(plan.Effect))
+	cli.PrintEffectLines(a.View(a.Out), cli.EffectLines(a.Platform(), plan.Effect), cli.Proposed)
 	for _, l := range plan.Learn {
 		fmt.Fprintf(a.Out, "add to the baseline: %s\n", quote.Text(l))
 	}

@@ -34,7 +34,7 @@ func (a *app) printOtherBreaks(ctx context.Context, list []alert.Alert) {
 	})
 	if len(others) > 0 {
 		fmt.Fprintf(a.Out, "\n%s would also block\n", deny)
-		a.PrintRows("breaks", others)
+		cli.PrintRows(a.View(a.Out), "breaks", others)
 	}
 }
 

@@ -97,8 +97,8 @@ func (h *joinedHistory) commandOf(n uint64) (*cause, error) {
 			continue
 		}
 		if found != nil {
-			return nil, api.Errorf(api.Conflict, "%d stands for several commands, such as the changes %d and %d; to revert the latest: %s",
-				n, c.Number, found.Number, command.Undo(found.Number))
+			return nil, api.Errorf(api.Conflict, "%d stands for several commands, such as the changes %s and %s; to revert the latest: %s",
+				n, command.ChangeName(c.Number), command.ChangeName(found.Number), command.Undo(found.Number))
 		}
 		found = c.command
 	}
@@ -119,8 +119,8 @@ func (h *joinedHistory) after(n uint64) (api.ObjectHistory, error) {
 	}
 
 	if n/entriesPerSecond < h.seen.Since || slices.ContainsFunc(later, func(c *joinedChange) bool { return !h.isFollowed(c) }) {
-		return api.ObjectHistory{}, api.Errorf(api.NotFound, "the daemon has not followed all changes since change %d; "+
-			"undo the later ones, or apply the earlier manifests", n)
+		return api.ObjectHistory{}, api.Errorf(api.NotFound, "the daemon has not followed all changes since change %s; "+
+			"undo the later ones, or apply the earlier manifests", command.ChangeName(n))
 	}
 	return h.only(func(c *joinedChange) bool { return slices.Contains(later, c) }), nil
 }

@@ -63,17 +63,24 @@ func (b *Cluster) readJournal(ctx context.Context, namespace string) (*journal, 
 	} else if err != nil {
 		return nil, err
 	}
+	if err := j.decode(); err != nil {
+		return nil, err
+	}
+	return j, nil
+}
 
+// decode sets the entries from the data of the ConfigMap.
+func (j *journal) decode() error {
 	text, err := gzip.NewReader(bytes.NewReader(j.BinaryData[journalKey]))
 	if err == nil {
 		err = json.NewDecoder(io.LimitReader(text, maxJournalText)).Decode(&j.entries)
 	}
 	if err != nil {
-		return nil, api.Errorf(api.Internal, "ConfigMap %s/%s is not a journal of changes: %v; delete it to start a new one",
-			namespace, journalName, err)
+		return api.Errorf(api.Internal, "ConfigMap %s/%s is not a journal of changes: %v; delete it to start a new one",
+			j.Namespace, journalName, err)
 	}
-	j.entries = slices.DeleteFunc(j.entries, func(e history.Entry) bool { return !mayHold(namespace, e) })
-	return j, nil
+	j.entries = slices.DeleteFunc(j.entries, func(e history.Entry) bool { return !mayHold(j.Namespace, e) })
+	return nil
 }
 
 // encode stores the newest entries that fit.
@@ -89,6 +96,7 @@ func (j *journal) encode() error {
 		_ = w.Close()
 		if data.Len() <= maxJournalBytes && len(text) <= maxJournalText {
 			j.BinaryData = map[string][]byte{journalKey: data.Bytes()}
+			j.noteDropped(j.entries[n:])
 			return nil
 		}
 	}

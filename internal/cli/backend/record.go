@@ -44,6 +44,7 @@ func (b *Cluster) record(ctx context.Context, r api.ApplyRequest, p *plan, done 
 		if len(j.entries) > 0 {
 			e.Number = max(e.Number, j.entries[0].Number+1)
 		}
+		e.Number = j.withUnusedName(e.Number)
 		j.entries = slices.Insert(j.entries, 0, e)
 	}
 
@@ -62,7 +63,7 @@ func (b *Cluster) record(ctx context.Context, r api.ApplyRequest, p *plan, done 
 		return recorded{}
 	}
 
-	undo := command.Undo(e.Number)
+	undo := command.UndoByNumber(e.Number)
 	if namespace != centralJournal {
 		undo = undo.In(namespace)
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/history"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/kube"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -49,8 +50,8 @@ func (b *Cluster) planUndo(ctx context.Context, r api.ApplyRequest) (*plan, erro
 		default:
 			o, err := decode(text)
 			if err != nil || o.name() != name || o.GroupVersionKind().Group != kinds[o.Kind].group {
-				return nil, api.Errorf(api.Internal, "change %d: the earlier version of %s is damaged; nothing was changed",
-					t.Number, describe(name))
+				return nil, api.Errorf(api.Internal, "change %s: the earlier version of %s is damaged; nothing was changed",
+					command.ChangeName(t.Number), describe(name))
 			}
 			p.puts = append(p.puts, generated(o))
 		}
@@ -103,12 +104,13 @@ func (b *Cluster) planUndoOfModes(ctx context.Context, p *plan, r api.ApplyReque
 	later, err := b.modesByCommand(ctx, services)
 	for _, service := range slices.Sorted(maps.Keys(later)) {
 		if later[service] != t.entry.Overrides[service] {
-			return api.Errorf(api.Conflict, "change %d conflicts with a later command that set the mode of %s to %s; "+
-				"nothing was changed; see: kubectl bulkhead policy history", t.Number, service, later[service])
+			return api.Errorf(api.Conflict, "change %s conflicts with a later command that set the mode of %s to %s; "+
+				"nothing was changed; see: kubectl bulkhead policy history", command.ChangeName(t.Number), service, later[service])
 		}
 	}
 	if len(services) > 0 && r.ConfirmWithin != "" {
-		return api.Errorf(api.BadRequest, "change %d removed modes that the nodes store; undo it without --confirm-within", t.Number)
+		return api.Errorf(api.BadRequest, "change %s removed modes that the nodes store; undo it without --confirm-within",
+			command.ChangeName(t.Number))
 	}
 	for _, service := range services {
 		p.warnings = append(p.warnings, fmt.Sprintf("%s gets back the mode %s that a command had set, which the preview omits",

@@ -10,6 +10,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/history"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/patch"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 )
 
 func undoing(change uint64) api.ApplyRequest { return api.ApplyRequest{Do: api.DoUndo, Change: change} }
@@ -58,7 +59,7 @@ func TestUndoNamesConflict(t *testing.T) {
 	second := c.apply(api.ApplyRequest{Mode: "enforce", Services: []string{"shop/db"}})
 	c.apply(api.ApplyRequest{Files: files(dbPolicy("later", "web", ""))})
 
-	c.wantRefusal(undoing(first.Change), second.Undo)
+	c.wantRefusal(undoing(first.Change), command.Undo(second.Change).String())
 	c.apply(undoing(second.Change))
 	c.apply(undoing(first.Change))
 	c.awaitPolicies("later enforce kubernetes web")

@@ -235,9 +235,9 @@ func (a *app) verify(ctx context.Context, d *decision, o *outcome) error {
 
 // printPatch prints the effect of a patch.
 func (a *app) printPatch(p outcome) {
-	cli.PrintEffectLines(a.Stdout(), "", a.EffectLines(&p.Effect))
-	a.PrintRows("breaks", p.Breaks)
-	a.PrintRows("denies", p.Denies)
+	cli.PrintEffectLines(a.View(a.Out), cli.EffectLines(a.Platform(), &p.Effect), cli.Made)
+	cli.PrintRows(a.View(a.Out), "breaks", p.Breaks)
+	cli.PrintRows(a.View(a.Out), "denies", p.Denies)
 	for _, text := range p.Learn {
 		a.Stdout().Item("learns ", "%s", terminal.Message(text))
 	}
@@ -268,7 +268,7 @@ func (a *app) printOutcome(o outcome, d *decision, achieved bool) {
 		a.Stdout().Prose("%s", text)
 	}
 	if o.Undo != "" {
-		a.PrintUndo(o.Undo, achieved && len(o.Pending) == 0)
+		cli.PrintUndo(a.View(a.Out), o.Undo, achieved && len(o.Pending) == 0)
 	}
 }
 

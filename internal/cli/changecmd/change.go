@@ -70,12 +70,12 @@ func (a *app) run(cmd *cobra.Command, c *Change) error {
 	}
 	unintended := a.judge(c, preview)
 	if c.DryRun {
-		return a.Print(preview, func() { a.PrintPreview(preview) })
+		return a.Print(preview, func() { cli.PrintPreview(a.View(a.Out), preview) })
 	}
 	if !c.EffectShown && a.PrintsText() {
-		a.PrintEffect(a.Err, preview.Effect)
+		cli.PrintEffect(a.View(a.Err), preview.Effect, cli.Made)
 	}
-	a.PrintCaveats(a.Err, preview.Risks, preview.Incomplete)
+	cli.PrintCaveats(a.View(a.Err), preview.Risks, preview.Incomplete)
 	if guarded {
 		a.warn(preview.Warnings)
 	}
@@ -153,7 +153,7 @@ func (a *app) warnRows(verb string, rows []api.PreviewRow) {
 	out, color := a.Out, a.Color
 	defer func() { a.Out, a.Color = out, color }()
 	a.Out, a.Color = a.Err, color && cli.IsTerminal(a.Err)
-	a.PrintRows(verb, rows)
+	cli.PrintRows(a.View(a.Out), verb, rows)
 }
 
 func (a *app) printChanged(r api.ApplyResult) {

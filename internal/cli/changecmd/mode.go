@@ -292,7 +292,7 @@ func (a *app) setMode(cmd *cobra.Command, c *Change) error {
 			return err
 		}
 		a.warnRows("breaks", p.Breaks)
-		a.PrintCaveats(a.Err, p.Risks, p.Incomplete)
+		cli.PrintCaveats(a.View(a.Err), p.Risks, p.Incomplete)
 	}
 
 	unintended := a.judge(c, p)

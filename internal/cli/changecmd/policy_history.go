@@ -13,6 +13,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/policytools/folder"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -24,7 +25,7 @@ func (a *app) policyHistory() *cobra.Command {
 		Args:  cli.ArgCount("at most one: GENERATION", 0, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 1 {
-				n, err := generation(cmd, args[0])
+				n, err := a.generation(cmd, args[0])
 				if err != nil {
 					return err
 				}
@@ -70,7 +71,7 @@ func (a *app) listGenerations(list []api.Generation) {
 	var rows [][]string
 	for _, g := range list {
 		rows = append(rows, []string{
-			generationName(g), cli.Age(g.Time), g.Cause,
+			command.ChangeName(g.Number), cli.Age(g.Time), g.Cause,
 			strconv.Itoa(g.Created), strconv.Itoa(g.Changed), strconv.Itoa(g.Removed), strconv.Itoa(g.Modes),
 			g.State, g.Who, g.Message,
 		})
@@ -82,7 +83,8 @@ func (a *app) listGenerations(list []api.Generation) {
 const modeOf = "mode of "
 
 func (a *app) printGeneration(g api.Generation) {
-	fmt.Fprintf(a.Out, "generation %d  %s by %s at %s\n", g.Number, g.Cause, g.Who, g.Time.Local().Format("2006-01-02 15:04:05"))
+	fmt.Fprintf(a.Out, "generation %s  %s by %s at %s\n",
+		command.ChangeName(g.Number), g.Cause, g.Who, g.Time.Local().Format("2006-01-02 15:04:05"))
 	if g.Message != "" {
 		fmt.Fprintf(a.Out, "message     %s\n", g.Message)
 	}
@@ -146,7 +148,15 @@ func (a *app) addRecordedTexts(ctx context.Context, g *api.Generation) {
 	}
 }
 
-func generation(cmd *cobra.Command, text string) (uint64, error) {
+// generation reads the number of a change, or its short form.
+func (a *app) generation(cmd *cobra.Command, text string) (uint64, error) {
+	switch isShort := command.IsShortChange(text); {
+	case isShort && a.Backend == nil:
+		return 0, cli.Usage(cmd, "change %s: only kubectl bulkhead knows the numbers that begin with a zero", text)
+	case isShort:
+		return a.Backend.FullNumber(cmd.Context(), text)
+	}
+
 	n, err := strconv.ParseUint(text, 10, 64)
 	if err != nil {
 		return 0, cli.Usage(cmd, "generation %q: want a number from bulkhead policy history", text)

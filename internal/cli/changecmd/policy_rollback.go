@@ -27,7 +27,7 @@ made them. Use --namespace to consider only one namespace.`,
 		Args: cli.ArgCount("at most one: GENERATION", 0, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 1 {
-				n, err := generation(cmd, args[0])
+				n, err := a.generation(cmd, args[0])
 				if err != nil {
 					return err
 				}
@@ -79,7 +79,7 @@ func (a *app) policyConfirm() *cobra.Command {
 			var n uint64
 			if len(args) == 1 {
 				var err error
-				if n, err = generation(cmd, args[0]); err != nil {
+				if n, err = a.generation(cmd, args[0]); err != nil {
 					return err
 				}
 			}

@@ -37,9 +37,12 @@ It exits with 3 if the node of an affected service does not confirm the change.`
 		Args:    cli.ArgCount("at most one: NUMBER", 0, 1),
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			if len(args) == 1 {
-				if c.Request.Change, err = strconv.ParseUint(args[0], 10, 64); err != nil || c.Request.Change == 0 {
+				if n, err := strconv.ParseUint(args[0], 10, 64); err != nil || n == 0 && !command.IsShortChange(args[0]) {
 					return cli.Usage(cmd, "change %q: want the number that the change printed, "+
 						"or one from bulkhead policy history", args[0])
+				}
+				if c.Request.Change, err = a.generation(cmd, args[0]); err != nil {
+					return err
 				}
 			} else if err := a.checkLatestChange(cmd.Context(), "undo"); err != nil {
 				return err
@@ -87,7 +90,7 @@ func (a *app) runUndo(cmd *cobra.Command, c *Change, out string) error {
 			return err
 		}
 	} else {
-		a.PrintCaveats(a.Err, preview.Risks, preview.Incomplete)
+		cli.PrintCaveats(a.View(a.Err), preview.Risks, preview.Incomplete)
 		a.warn(preview.Warnings)
 	}
 
@@ -208,7 +211,7 @@ func (a *app) writeReversal(ctx context.Context, p api.Preview, dir string) erro
 func (a *app) printReversal(p api.Preview) {
 	g := p.Reversal.Change
 	a.Stdout().Prose("This reverts change %d (%s), made by %s on %s.", g.Number, cmp.Or(g.Message, g.Cause), g.Who, cli.Date(g.Time))
-	a.PrintPreview(p)
+	cli.PrintPreview(a.View(a.Out), p)
 }
 
 // printUndo ends the output of an applied change.
@@ -220,6 +223,6 @@ func (a *app) printUndo(r api.ApplyResult) {
 	case r.Undone != 0:
 		fmt.Fprintf(a.Out, "Change %d is undone.\n", r.Undone)
 	case r.Undo != "" && r.Pending == nil:
-		a.PrintUndo(r.Undo, done)
+		cli.PrintUndo(a.View(a.Out), r.Undo, done)
 	}
 }

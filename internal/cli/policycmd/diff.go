@@ -55,7 +55,7 @@ Without FROM and TO, the daemon previews the effect of the files on the recorded
 			for _, g := range a.liveGaps(cmd.Context(), files, req.Prune) {
 				p.Warnings = append(p.Warnings, g.Policy+": "+g.Reason)
 			}
-			return a.Print(p, func() { a.PrintPreview(p) })
+			return cli.Render(a.Env, p, cli.PrintPreview)
 		},
 	}
 	a.FilesFlag(cmd, &paths)

@@ -12,6 +12,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/model/history"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/past"
 	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/count"
 )
 
@@ -182,7 +183,7 @@ func (a *app) printOpening(o opening, strangers []*past.Caller, at func(time.Tim
 
 // changeText returns a text such as "admin set mode alert (change 7)".
 func (a *app) changeText(c past.Change, node string) string {
-	text := history.DescribeChange(a.ShowChange(c))
+	text := history.DescribeChange(cli.ShownChange(a.Platform(), c))
 	if len(c.Edits) > 0 && c.Who != "" && c.Number != 0 {
 		e := c.Edits[0]
 		isOther := func(o api.RecordedEdit) bool {
@@ -202,7 +203,7 @@ func (a *app) changeText(c past.Change, node string) string {
 	case c.Number == 0:
 		return text
 	case node != "" && c.Node != node:
-		return fmt.Sprintf("%s (change %d on %s)", text, c.Number, c.Node)
+		return fmt.Sprintf("%s (change %s on %s)", text, command.ChangeName(c.Number), c.Node)
 	}
-	return fmt.Sprintf("%s (change %d)", text, c.Number)
+	return fmt.Sprintf("%s (change %s)", text, command.ChangeName(c.Number))
 }

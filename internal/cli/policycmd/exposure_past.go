@@ -109,7 +109,7 @@ func (a *app) printPast(x past.Exposure) {
 			}
 		}
 		for _, c := range s.Changes {
-			changes = append(changes, []string{s.Service, cli.Date(c.Time), a.gainsText(c.Widened), history.DescribeChange(a.ShowChange(c))})
+			changes = append(changes, []string{s.Service, cli.Date(c.Time), a.gainsText(c.Widened), history.DescribeChange(cli.ShownChange(a.Platform(), c))})
 		}
 		for _, c := range s.Callers {
 			callers = append(callers, a.callerRow(s.Service, c))

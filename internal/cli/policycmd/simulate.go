@@ -12,7 +12,6 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/model/impact"
 	"github.com/bulkhead-firewall/bulkhead/internal/policytools/syncorder"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
-	"github.com/bulkhead-firewall/bulkhead/internal/text/terminal"
 	"github.com/bulkhead-firewall/bulkhead/policy/simulate"
 )
 
@@ -227,12 +226,13 @@ func (a *app) printEdges(s simulation) {
 		fmt.Fprintln(a.Out)
 	}
 
-	a.PrintEffect(a.Out, s.Effect)
-	a.PrintEdges("breaks", s.Breaks)
-	a.PrintEdges("opens", s.Opens)
+	v := a.View(a.Out)
+	cli.PrintEffect(v, s.Effect, cli.Proposed)
+	cli.PrintEdges(v, "breaks", s.Breaks)
+	cli.PrintEdges(v, "opens", s.Opens)
 	for _, e := range s.Unknown {
 		e.Reason = "one of its endpoints no longer exists"
-		a.PrintEdge("unknown", e)
+		cli.PrintEdge(v, "unknown", e)
 	}
 	for _, u := range s.Unused {
 		where := ""
@@ -241,9 +241,7 @@ func (a *app) printEdges(s simulation) {
 		}
 		a.Stdout().Item("unused  ", "%s%s: no observed connection needs it", u.Rule, where)
 	}
-	for _, w := range s.Warnings {
-		a.Stdout().Warning("warning  ", "%s", terminal.Message(w))
-	}
-	caveats := a.PrintCaveats(a.Out, s.Risks, s.Incomplete)
-	a.Stdout().Prose("%s%s", totals, caveats)
+	cli.PrintWarnings(v, s.Warnings)
+	cli.PrintCaveats(v, s.Risks, s.Incomplete)
+	v.Prose("%s%s", totals, cli.CaveatSummary(s.Risks, s.Incomplete))
 }

@@ -96,7 +96,7 @@ func (r *run) confirm(b rollout.Batch) bool {
 					r.printRemoved(step)
 				}
 				r.printRules(step)
-				cli.PrintEffectLines(r.out(), "", cli.EffectLines(r.env.ShowEffect(&step.Effect)))
+				cli.PrintEffectLines(r.env.View(r.out().W), cli.EffectLines(r.env.Platform(), &step.Effect), cli.Made)
 			} else {
 				r.printYAML(step.Policies)
 			}

@@ -91,7 +91,7 @@ func TestFolderTakesOverALiveRule(t *testing.T) {
 	_, err = s.client.Apply(t.Context(), api.ApplyRequest{Edits: p.Edits})
 	s.check(err)
 
-	s.protect("", "--yes --out "+dir, "lacks these parts", "No longer allowed: calls from shop/api to shop/db on TCP/9187", "--take-over")
+	s.protect("", "--yes --out "+dir, "lacks these parts", "Would no longer allow: calls from shop/api to shop/db on TCP/9187", "--take-over")
 	s.protect("", "--take-over --out "+dir, "wrote")
 	s.protect("", "--out "+dir, "!lacks these parts")
 	s.sync(dir)

@@ -97,7 +97,7 @@ func TestTakeOverKeepsEditsOutsideOfTheFolder(t *testing.T) {
 func TestFolderTakesOverALiveRemoval(t *testing.T) {
 	s, dir := appliedFolder(t)
 	s.command("deny shop/api shop/db 5432")
-	s.protect("", "--dry-run --out "+dir, drift, "Now allowed: calls from shop/api to shop/db on TCP/5432")
+	s.protect("", "--dry-run --out "+dir, drift, "Would allow: calls from shop/api to shop/db on TCP/5432")
 	s.protect("", "--take-over --out "+dir, "wrote")
 	rebuilt(t, dir).expect(false, apiCall)
 

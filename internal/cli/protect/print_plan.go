@@ -156,13 +156,13 @@ func (r *run) printEffect(b rollout.Batch) {
 
 	var lines []cli.EffectLine
 	for _, e := range append(effects, gainsOf(b.Preview.Effect)) { // the steps may allow more together than each alone
-		for _, line := range cli.EffectLines(r.env.ShowEffect(e)) {
+		for _, line := range cli.EffectLines(r.env.Platform(), e) {
 			if !slices.Contains(lines, line) {
 				lines = append(lines, line)
 			}
 		}
 	}
-	cli.PrintEffectLines(r.out(), "", lines)
+	cli.PrintEffectLines(r.env.View(r.out().W), lines, cli.Made)
 }
 
 // gainsOf returns an effect, which may be nil, without its losses.

@@ -86,10 +86,10 @@ func (r *run) checkUnchanged(ctx context.Context, b rollout.Batch, p api.Preview
 		return cli.Refused("the change would now %s"+again, impact.Describe(unintended[0], r.env.Show))
 	}
 
-	shown := cli.EffectLines(gainsOf(b.Preview.Effect))
-	for _, line := range cli.EffectLines(gainsOf(p.Effect)) {
+	shown := cli.EffectLines(r.env.Platform(), gainsOf(b.Preview.Effect))
+	for _, line := range cli.EffectLines(r.env.Platform(), gainsOf(p.Effect)) {
 		if !slices.Contains(shown, line) && b.Steps[0].Action != rollout.StartTrial { // a trial is open toward any new workload
-			return cli.Refused("the change now has another effect (%s)"+again, line)
+			return cli.Refused("the change now has another effect (it allows %s)"+again, line.Text)
 		}
 	}
 	return nil

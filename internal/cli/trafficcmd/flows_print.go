@@ -11,6 +11,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 )
 
@@ -188,5 +189,5 @@ func changeName(number uint64, at time.Time) string {
 	if number == 0 {
 		return "at " + cli.Clock(at)
 	}
-	return strconv.FormatUint(number, 10)
+	return command.ChangeName(number)
 }

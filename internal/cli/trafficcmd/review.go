@@ -93,7 +93,7 @@ func (a *app) printReview(r api.Review) {
 		a.Stdout().Prose("%s tried %d closed ports, starting with %s, %s ago",
 			quote.Text(a.ShowWorkload(p.Workload, p.Service)), p.Ports, quote.Text(a.Show(p.Server)), cli.Age(p.First))
 	}
-	a.PrintCaveats(a.Out, nil, r.Incomplete)
+	cli.PrintCaveats(a.View(a.Out), nil, r.Incomplete)
 	// others counts the entries, apart from held connections, that need the user's attention.
 	others := a.printRequests(slices.Concat(r.Alerted, r.Denied))
 	others += a.printLookups(r.Lookups)

@@ -114,6 +114,6 @@ func (a *app) printWithdrawn(edits []api.PolicyText, undo string) {
 		a.Stdout().Prose(`if you have copied these policies to a folder, run "bulkhead deny" with --out too, or applying it restores the rules`)
 	}
 	if undo != "" {
-		a.PrintUndo(undo, true)
+		cli.PrintUndo(a.View(a.Out), undo, true)
 	}
 }

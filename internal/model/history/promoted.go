@@ -35,8 +35,8 @@ func (t *Target) Promotions() (warnings []string) {
 	}
 
 	for _, n := range changes {
-		warnings = append(warnings, fmt.Sprintf("change %d has promoted shadows of change %d, and these policies stay active: %s; to revert that: %s",
-			n, t.Number, count.List(promoted[n], 3), command.Undo(n)))
+		warnings = append(warnings, fmt.Sprintf("change %s has promoted shadows of change %s, and these policies stay active: %s; to revert that: %s",
+			command.ChangeName(n), command.ChangeName(t.Number), count.List(promoted[n], 3), command.Undo(n)))
 	}
 	return warnings
 }

@@ -14,7 +14,7 @@ var ErrNothingToUndo = api.Errorf(api.NotFound, "there is no change left to undo
 
 // Unknown returns the error for a number that the history lacks.
 func Unknown(n uint64) error {
-	return api.Errorf(api.NotFound, "change %d is not known, or not kept any more; see: bulkhead policy history", n)
+	return api.Errorf(api.NotFound, "change %s is not known, or not kept any more; see: bulkhead policy history", command.ChangeName(n))
 }
 
 // Target is a change that is to be undone.
@@ -56,7 +56,8 @@ func (l Log) target(n uint64, wanted func(*Generation) bool) (*Target, error) {
 	case g == nil:
 		return nil, Unknown(n)
 	case undoneBy[n] != 0:
-		return nil, api.Errorf(api.Conflict, "change %d is undone already, by change %d; nothing was changed", n, undoneBy[n])
+		return nil, api.Errorf(api.Conflict, "change %s is undone already, by change %s; nothing was changed",
+			command.ChangeName(n), command.ChangeName(undoneBy[n]))
 	case n == 0 && g.Cause == CauseCluster:
 		// Only the node that wrote it knows whether it was automatic, or itself an undo.
 		return nil, api.Errorf(api.Conflict, "the latest change (%s) was made on %s; nothing was changed; "+
@@ -73,9 +74,10 @@ func (t *Target) Row() api.Generation { return row(&t.Generation) }
 // change is not in the history.
 func (t *Target) conflict(subject string, by *Generation) error {
 	if by == nil {
-		return api.Errorf(api.Conflict, "change %d conflicts with a later edit of %s by another tool; nothing was changed; "+
-			"see: bulkhead policy history", t.Number, subject)
+		return api.Errorf(api.Conflict, "change %s conflicts with a later edit of %s by another tool; nothing was changed; "+
+			"see: bulkhead policy history", command.ChangeName(t.Number), subject)
 	}
-	return api.Errorf(api.Conflict, "change %d conflicts with the later change %d (%s by %s) in %s; nothing was changed; "+
-		"to revert that one first: %s", t.Number, by.Number, by.Cause, quote.Text(by.Who), subject, command.Undo(by.Number))
+	return api.Errorf(api.Conflict, "change %s conflicts with the later change %s (%s by %s) in %s; nothing was changed; "+
+		"to revert that one first: %s",
+		command.ChangeName(t.Number), command.ChangeName(by.Number), by.Cause, quote.Text(by.Who), subject, command.Undo(by.Number))
 }

@@ -106,8 +106,11 @@ func DenyAlert(id string, subjects ...string) Command {
 	return of(kindDeny, append([]string{id}, subjects...)...)
 }
 
-// Undo reverts one change.
-func Undo(change uint64) Command { return of(kindUndo, strconv.FormatUint(change, 10)) }
+// Undo reverts one change, which it names by [ChangeName].
+func Undo(change uint64) Command { return of(kindUndo, ChangeName(change)) }
+
+// UndoByNumber is like [Undo] with the full number, for scripts.
+func UndoByNumber(change uint64) Command { return of(kindUndo, strconv.FormatUint(change, 10)) }
 
 // Mode sets the mode of a service.
 func Mode(service, mode string) Command { return of(kindMode, service, mode) }
