@@ -26,7 +26,7 @@ const labFolder = "/run/bulkhead-lab"
 
 // Env is the state of one invocation: its standard streams and the values of the shared flags.
 type Env struct {
-	frozenWarning sync.Once // see [watchedTransport]
+	slowWarning, frozenWarning sync.Once // see [watchedTransport]
 
 	In          io.Reader
 	Out, Err    io.Writer

@@ -15,8 +15,10 @@ import (
 const (
 	// suspectAfter is how long a response may take before the daemon is tested with a trivial request.
 	suspectAfter = 2 * time.Second
-	// frozenAfter is how long that request may take.
-	frozenAfter = 3 * time.Second
+	// slowAfter is how long that request may take before the user is told about the wait.
+	slowAfter = 3 * time.Second
+	// frozenAfter is how long a second one may take. A busy machine or API server answers sooner, and needs no remedy.
+	frozenAfter = 25 * time.Second
 )
 
 func socketTransport(socket string) http.RoundTripper {
@@ -29,17 +31,26 @@ func socketTransport(socket string) http.RoundTripper {
 // watchedTransport warns when a request waits for a frozen daemon. A daemon that is only busy with the request still
 // answers a trivial one. The request continues in any case, because the daemon may resume.
 type watchedTransport struct {
-	next http.RoundTripper
-	warn func()
+	next                 http.RoundTripper
+	warnSlow, warnFrozen func()
 }
 
-// watched adds the warning to a transport. program is how the user runs this tool.
+// watched adds the warnings to a transport. Each is printed once. program is how the user runs this tool.
 func (env *Env) watched(next http.RoundTripper, program string) http.RoundTripper {
-	warn := func() {
-		env.Stderr().Warning("bulkhead: warning: ", "the daemon does not answer; still waiting. To allow all traffic and let containers start, "+
-			"use the emergency switch: %s", terminal.Verbatim(program+" mode --all learn"))
+	repair := terminal.Textf("Check its log, and restart it: %s", terminal.Verbatim("systemctl restart bulkheadd"))
+	if env.Kube != nil {
+		repair = terminal.Textf("Check the API server, and restart the pod of a stuck daemon or drain its node; see: %s",
+			terminal.Verbatim("kubectl get pod -A -o wide -l app.kubernetes.io/name=bulkhead"))
 	}
-	return watchedTransport{next, func() { env.frozenWarning.Do(warn) }}
+	slow := func() {
+		env.View(env.Err).Warning("bulkhead: warning: ", "the daemon has not answered yet; still waiting")
+	}
+	frozen := func() {
+		env.View(env.Err).Warning("bulkhead: warning: ", "the daemon does not answer; still waiting. Its rules stay active. "+
+			"%s; only if calls are blocked or containers cannot start, "+
+			"allow all traffic with the emergency switch: %s", repair, terminal.Verbatim(program+" mode --all learn"))
+	}
+	return watchedTransport{next, func() { env.slowWarning.Do(slow) }, func() { env.frozenWarning.Do(frozen) }}
 }
 
 func (t watchedTransport) RoundTrip(r *http.Request) (*http.Response, error) {
@@ -49,8 +60,12 @@ func (t watchedTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	defer stop()
 	watcher.Go(func() {
 		for Sleep(answered, suspectAfter) {
-			if t.isFrozen(answered) {
-				t.warn()
+			if t.answersWithin(answered, slowAfter) {
+				continue
+			}
+			t.warnSlow()
+			if !t.answersWithin(answered, frozenAfter) {
+				t.warnFrozen()
 				return
 			}
 		}
@@ -58,11 +73,11 @@ func (t watchedTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	return t.next.RoundTrip(r)
 }
 
-func (t watchedTransport) isFrozen(ctx context.Context) bool {
-	ctx, cancel := context.WithTimeout(ctx, frozenAfter)
+func (t watchedTransport) answersWithin(ctx context.Context, wait time.Duration) bool {
+	ctx, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
 	_, _ = api.NewClientWithTransport("", t.next).Generation(ctx, 0) // an error is an answer too
-	return errors.Is(ctx.Err(), context.DeadlineExceeded)
+	return !errors.Is(ctx.Err(), context.DeadlineExceeded)
 }
 
 // CloseIdleConnections serves [api.Client.Close].

@@ -12,29 +12,42 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 )
 
-// slowDaemon never answers, except for the trivial request if it is only busy.
-type slowDaemon struct{ busy bool }
+// slowDaemon answers only the trivial request, and that after a delay.
+type slowDaemon struct{ delay time.Duration }
 
 func (d slowDaemon) RoundTrip(r *http.Request) (*http.Response, error) {
-	if !d.busy || r.URL.Path != api.PathHistory {
+	if r.URL.Path == api.PathHistory {
+		Sleep(r.Context(), d.delay)
+	} else {
 		<-r.Context().Done()
 	}
 	return nil, errors.New("no result")
 }
 
-func TestFrozenDaemonIsReported(t *testing.T) {
-	for busy, want := range map[bool]int{false: 1, true: 0} {
+func TestOnlyAFrozenDaemonGetsARemedy(t *testing.T) {
+	for name, c := range map[string]struct {
+		delay              time.Duration
+		warnings, remedies int
+	}{
+		"busy with the request": {0, 0, 0},
+		"slow":                  {10 * time.Second, 1, 0},
+		"frozen":                {time.Hour, 2, 1},
+	} {
 		synctest.Test(t, func(t *testing.T) {
 			var out strings.Builder
 			env := &Env{Err: &out}
-			c := api.NewClientWithTransport("", env.watched(slowDaemon{busy}, "bulkhead"))
+			client := api.NewClientWithTransport("", env.watched(slowDaemon{c.delay}, "bulkhead"))
 			for range 2 {
-				ctx, cancel := context.WithTimeout(t.Context(), 6*time.Second)
-				_ = c.FollowFlows(ctx, api.FlowQuery{}, nil)
+				ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+				_ = client.FollowFlows(ctx, api.FlowQuery{}, nil)
 				cancel()
 			}
-			if got := strings.Count(out.String(), "bulkhead mode --all learn"); got != want {
-				t.Errorf("busy %t: got %q, want %d warnings", busy, &out, want)
+
+			got := out.String()
+			_, afterRepair, _ := strings.Cut(got, "systemctl restart bulkheadd")
+			switches := strings.Count(got, "mode --all learn")
+			if strings.Count(got, "warning: ") != c.warnings || switches != c.remedies || strings.Count(afterRepair, "mode --all learn") != switches {
+				t.Errorf("%s: got %q, want %d warnings, %d of them with a repair before the switch", name, got, c.warnings, c.remedies)
 			}
 		})
 	}

@@ -123,8 +123,10 @@ func (c *Client) openTunnel(ctx context.Context, pod *corev1.Pod, pluginVersion 
 	line, err := t.reader.ReadSlice('\n')
 	timedOut := !stop() // the tunnel has already been closed
 	if timedOut {
-		return nil, api.Errorf(api.NotReady, "the daemon on node %s did not answer within %v; see: kubectl describe node %[1]s"+switchAdvice,
-			pod.Spec.NodeName, tunnelTimeout)
+		return nil, api.Errorf(api.NotReady, "the daemon on node %s did not answer within %v; try again, "+
+			"or check that node: kubectl describe node %[1]s; or restart its daemon: kubectl -n %[3]s delete pod %[4]s; "+
+			"only if calls are blocked or pods cannot start, allow all traffic: kubectl bulkhead mode --all learn",
+			pod.Spec.NodeName, tunnelTimeout, pod.Namespace, pod.Name)
 	}
 	var hello greeting
 	if errors.Is(err, io.EOF) { // the command ended without a greeting

@@ -50,7 +50,8 @@ func (d *doctor) daemon(ctx context.Context, c *api.Client, status func(context.
 	defer cancel()
 	s, err := status(limited)
 	if err != nil && limited.Err() != nil && ctx.Err() == nil {
-		err = fmt.Errorf("the daemon did not answer within %v; to allow all traffic: %s", statusWait, command.AllModes("learn"))
+		err = fmt.Errorf("the daemon did not answer within %v; try again, or check its log and restart it; "+
+			"only if calls are blocked or containers cannot start, allow all traffic: %s", statusWait, command.AllModes("learn"))
 	}
 	if err != nil {
 		d.unreachable(err)
@@ -77,7 +78,8 @@ func (d *doctor) daemon(ctx context.Context, c *api.Client, status func(context.
 func (d *doctor) outages(s api.Status) {
 	remedy := "there: systemctl status bulkheadd; to allow all traffic meanwhile, here and there: "
 	if d.kubernetes {
-		remedy = "kubectl get pod -A -o wide -l app.kubernetes.io/name=bulkhead; to allow all traffic meanwhile: "
+		remedy = "restart the daemon's pod there, or drain the node; see: kubectl get pod -A -o wide -l app.kubernetes.io/name=bulkhead; " +
+			"to allow all traffic meanwhile: "
 	}
 	for _, n := range s.Down {
 		d.report(checkFail, "daemon", remedy+command.AllModes("learn").String(), "%s", cli.DownText(n))
