@@ -52,14 +52,14 @@ func (env *Env) PrintForce(force api.ClusterForce) {
 		where = "where no workload runs"
 	}
 	fmt.Fprintf(env.Out, "active on %d of %s, %s\n", activeNodes, Plural(len(force.Nodes), "node", "nodes"), where)
-	env.printLaggards(force.Nodes)
+	printLaggards(env.View(env.Out), force.Nodes)
 }
 
 // printLaggards names the nodes on which a policy is not active.
-func (env *Env) printLaggards(nodes []api.NodeForce) {
+func printLaggards(v View, nodes []api.NodeForce) {
 	for _, n := range nodes {
 		if !n.InForce {
-			fmt.Fprintf(env.Out, "not on     %s: %s\n", n.Node, n.Error)
+			v.Line("not on     %s: %s", n.Node, v.Invoked(n.Error))
 		}
 	}
 }
@@ -75,25 +75,26 @@ func Laggards(nodes []api.NodeForce) (names []string) {
 }
 
 // CheckActive returns an error unless an awaited change is active on all nodes.
-func CheckActive(r api.ApplyResult) error {
+func (env *Env) CheckActive(r api.ApplyResult) error {
 	laggards := Laggards(r.Nodes)
 	if len(laggards) == 0 {
 		return nil
 	}
-	all := Plural(len(r.Nodes), "other node", "other nodes")
+	all := otherNodes(env.Platform(), len(r.Nodes))
 	return Refused("generation %d is not active on %d of %s: %s", r.Generation, len(laggards), all, NodeNames(laggards))
 }
 
-// PrintActive prints on which nodes an awaited change is active.
-func (env *Env) PrintActive(r api.ApplyResult) {
-	if len(r.Nodes) == 0 {
+func otherNodes(p Platform, n int) string { return Plural(n, "other "+p.Node(), "other "+p.Node()+"s") }
+
+// PrintActive prints on which of the other nodes an awaited change is active.
+func PrintActive(v View, nodes []api.NodeForce) {
+	if len(nodes) == 0 {
 		return
 	}
-	slowest := slices.MaxFunc(r.Nodes, func(a, b api.NodeForce) int { return cmp.Compare(a.Seconds, b.Seconds) })
-	active := len(r.Nodes) - len(Laggards(r.Nodes))
-	fmt.Fprintf(env.Out, "active on %d of %s after %s\n",
-		active, Plural(len(r.Nodes), "other node", "other nodes"), Millis(slowest.Seconds))
-	env.printLaggards(r.Nodes)
+	slowest := slices.MaxFunc(nodes, func(a, b api.NodeForce) int { return cmp.Compare(a.Seconds, b.Seconds) })
+	active := len(nodes) - len(Laggards(nodes))
+	v.Line("active on %d of %s after %s", active, otherNodes(v.Platform, len(nodes)), Millis(slowest.Seconds))
+	printLaggards(v, nodes)
 }
 
 // NodesStatus returns the status of all nodes, or of the one that --node names.

@@ -159,11 +159,3 @@ func (env *Env) showOr(display, name string) string {
 	}
 	return env.ShowService(name)
 }
-
-// ShownModes returns the lines for the modes that a change sets. The plugin may have added lines to those of the daemon.
-func ShownModes(stored, display []string) []string {
-	if len(display) == len(stored) {
-		return display
-	}
-	return stored
-}

@@ -27,3 +27,18 @@ func ShownPolicy(p Platform, row string) string {
 	}
 	return strings.Join(words, " ")
 }
+
+// ShownModes returns the modes that a change sets, such as "shop/db: learn → enforce", with display names. The plugin may
+// have added some to those of the daemon.
+func ShownModes(p Platform, stored, display []string) []string {
+	if len(display) != len(stored) {
+		display = stored
+	}
+	out := slices.Clone(display)
+	for i, row := range out {
+		if service, modes, found := strings.Cut(row, ": "); found {
+			out[i] = p.Name(service) + ": " + modes
+		}
+	}
+	return out
+}

@@ -107,7 +107,7 @@ func (env *Env) CheckFolder(ctx context.Context, dir string, mayAsk bool) (stale
 		return false, env.addToFolder(dir, missing)
 	}
 	remedy := command.Protect().In(env.Namespace()).Out(dir).Flag("--take-over")
-	env.Warn("%s", env.Suggest("unless you removed them on purpose, run: "+remedy.String()))
+	env.Warn("unless you removed them on purpose, run: %s", env.Platform().Invoked(remedy.String()))
 	return len(missing.added)+len(missing.removed) > 0, nil
 }
 

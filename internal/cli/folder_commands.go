@@ -35,9 +35,9 @@ func (env *Env) Application(ctx context.Context, dir string) (apply, controller 
 	case way.Controller != "":
 		return "", way.Controller
 	case way.Replace && env.namespace != "" && slices.ContainsFunc(parsed.Policies, isElsewhere):
-		return env.Suggest("bulkhead policy -A apply -f " + quote.Shell(dir)), ""
+		return env.Platform().Invoked("bulkhead policy -A apply -f " + quote.Shell(dir)), ""
 	case way.Replace:
-		return env.Suggest(apply), ""
+		return env.Platform().Invoked(apply), ""
 	case way.Manager == "":
 		return env.kubectl("apply", "-f", dir), ""
 	case way.Manager == "kubectl":
@@ -74,7 +74,7 @@ func (env *Env) Deletion(ctx context.Context, edits []api.PolicyText) string {
 		}
 	}
 	if len(names) > 0 {
-		commands = append(commands, env.Suggest(command.Delete(names...).Yes().String())) // the preview has shown what that breaks
+		commands = append(commands, env.Platform().Invoked(command.Delete(names...).Yes().String())) // the preview has shown what that breaks
 	}
 	return strings.Join(commands, " && ")
 }

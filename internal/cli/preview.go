@@ -42,7 +42,7 @@ func PrintPreview(v View, p api.Preview) {
 			policies.Line("would %s  %s", part.verb, ShownPolicy(v.Platform, name))
 		}
 	}
-	for _, m := range ShownModes(p.Modes, p.DisplayModes) {
+	for _, m := range ShownModes(v.Platform, p.Modes, p.DisplayModes) {
 		v.Line("would set     %s", m)
 	}
 	PrintEffect(v, p.Effect, Proposed)

@@ -97,14 +97,9 @@ func (a *app) readIntent(cmd *cobra.Command, d *decision, args []string) (err er
 	isCall := len(args) == 3 && (portSyntax.MatchString(args[2]) || !alertID.MatchString(args[0]))
 	switch {
 	case isCall:
-		call, err := parsePorts(args[2])
+		call, err := a.readCall(args)
 		if err != nil {
 			return cli.Usage(cmd, "port %q: %v", args[2], err)
-		}
-		call.Client = a.Endpoint(args[0])
-		call.Server = a.Endpoint(args[1])
-		if call.Protocol == api.ProtocolLookup {
-			call.Server = args[1]
 		}
 		d.intent.Calls = []api.Call{call}
 	case len(args) > 0 && alertID.MatchString(args[0]):
@@ -124,6 +119,20 @@ func (a *app) readIntent(cmd *cobra.Command, d *decision, args []string) (err er
 	const maxNamed = 4 // an alert can have more subjects than a message has room for
 	d.Request.Message = cmp.Or(d.Request.Message, cmd.Name()+" "+strings.Join(args[:min(len(args), maxNamed)], " "))
 	return nil
+}
+
+// readCall reads CLIENT SERVER PORT. Only the port can be invalid.
+func (a *app) readCall(args []string) (api.Call, error) {
+	call, err := parsePorts(args[2])
+	if err != nil {
+		return call, err
+	}
+	call.Client = a.Endpoint(args[0])
+	call.Server = a.Endpoint(args[1])
+	if call.Protocol == api.ProtocolLookup {
+		call.Server = args[1]
+	}
+	return call, nil
 }
 
 var (

@@ -16,22 +16,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/model/change"
 	"github.com/bulkhead-firewall/bulkhead/internal/policytools/folder"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
-	"github.com/bulkhead-firewall/bulkhead/internal/text/terminal"
-	"github.com/bulkhead-firewall/bulkhead/policy"
 )
-
-// outcome is the output of "allow" and "deny".
-type outcome struct {
-	api.Patch
-	Breaks  []api.PreviewRow `json:"breaks,omitempty"`  // the observed calls that "deny" stops
-	Denies  []api.PreviewRow `json:"denies,omitempty"`  // those that a mode still lets pass
-	Result  *api.ApplyResult `json:"result,omitempty"`  // nil unless something was applied
-	Written []string         `json:"written,omitempty"` // the files of --out that were written or removed
-	Delete  string           `json:"delete,omitempty"`  // the command that deletes the policies which have left those files
-	Undo    string           `json:"undo,omitempty"`
-
-	accepted bool // the daemon has recorded an acceptance beside the files of --out
-}
 
 // decide shows the patch for an intent, and applies or writes it.
 func (a *app) decide(cmd *cobra.Command, d *decision) error {
@@ -53,7 +38,7 @@ func (a *app) decide(cmd *cobra.Command, d *decision) error {
 	if err != nil {
 		return err
 	}
-	o := outcome{Patch: p}
+	o := Decided{Patch: p, DryRun: d.DryRun}
 	if d.intent.Deny && len(p.Edits) > 0 {
 		a.findBreaks(cmd.Context(), &o)
 	}
@@ -62,12 +47,6 @@ func (a *app) decide(cmd *cobra.Command, d *decision) error {
 		return err
 	}
 	o.Edits = append(o.Edits, live...)
-	if a.PrintsText() {
-		if err := a.Print(nil, func() { a.printPatch(o) }); err != nil {
-			return err
-		}
-		a.printEdits(o.Edits, d.DryRun)
-	}
 
 	refuses := d.intent.Deny && len(p.Edges) > 0
 	switch achievesNothing := len(p.Obstacles) > 0 && len(p.Edits)+len(p.Learn) == 0 && !refuses; {
@@ -78,18 +57,25 @@ func (a *app) decide(cmd *cobra.Command, d *decision) error {
 		err = a.applyPatch(cmd.Context(), d, &o)
 	}
 	if err != nil && o.Result == nil {
+		if a.PrintsText() && !o.Prompted { // the notes may explain the failure
+			_ = cli.RenderPart(a.Env, a.Out, o, PrintPatch)
+		}
 		return err
 	}
 
+	o.Active = err == nil && o.Result != nil
 	if err == nil && len(o.Obstacles) > 0 {
 		err = cli.Refused("%s", strings.Join(o.Obstacles, "\n"))
 	}
-	o.Commands = cli.Names(o.Commands, a.Suggest)
-	return cmp.Or(a.Print(o, func() { a.printOutcome(o, d, err == nil) }), err, cli.ExitIf(len(o.Pending) > 0, cli.ExitNotYet))
+	o.Done = err == nil && len(o.Pending) == 0 && !d.DryRun
+	o.Summary = a.summary(o, d, err == nil)
+	o.Advice = slices.Concat(a.adviceOf(o.Commands), o.Advice)
+	o.Commands = cli.Names(o.Commands, a.Platform().Invoked)
+	return cmp.Or(cli.Render(a.Env, o, PrintDecided), err, cli.ExitIf(len(o.Pending) > 0, cli.ExitNotYet))
 }
 
 // findBreaks adds the observed calls that a patch denies. A failure is only noted, because a denial may be urgent.
-func (a *app) findBreaks(ctx context.Context, o *outcome) {
+func (a *app) findBreaks(ctx context.Context, o *Decided) {
 	p, err := a.Client().Preview(ctx, api.ApplyRequest{Edits: o.Edits})
 	switch {
 	case api.HasCode(err, api.Conflict):
@@ -106,11 +92,13 @@ func (a *app) findBreaks(ctx context.Context, o *outcome) {
 
 // writePatch edits the files of --out, and records the decision, so that "protect" does not ask again. It records no
 // acceptance of a call that the active policies deny, which would let "protect" apply a rule that is not committed.
-func (a *app) writePatch(ctx context.Context, d *decision, o *outcome) (err error) {
+func (a *app) writePatch(ctx context.Context, d *decision, o *Decided) (err error) {
 	if o.Written, err = folder.Write(d.out, o.Edits); err != nil {
 		return err
 	}
+	o.RemovedFiles = removedFiles(o.Written)
 	o.Delete = a.Deletion(ctx, o.Edits)
+	o.Advice = deletionAdvice(o.Delete)
 	if err := a.FinishFolder(d.out); err != nil || len(o.Edges) == 0 {
 		return err
 	}
@@ -146,7 +134,7 @@ func (a *app) writePatch(ctx context.Context, d *decision, o *outcome) (err erro
 }
 
 // applyPatch applies a patch with its decisions, and verifies the result.
-func (a *app) applyPatch(ctx context.Context, d *decision, o *outcome) error {
+func (a *app) applyPatch(ctx context.Context, d *decision, o *Decided) error {
 	unnamed := d.intent.Alert != "" && len(d.intent.Subjects) == 0
 	d.intent.Subjects = o.Subjects // connections that join the alert from now on are not covered
 	if unnamed && !d.Yes && len(o.Edits)+len(o.Learn) > 0 {
@@ -172,7 +160,8 @@ func (a *app) applyPatch(ctx context.Context, d *decision, o *outcome) error {
 	if err := ApplyRebased(&o.Patch, apply, func() (api.Patch, error) { return a.Patch(ctx, d.intent) }); err != nil {
 		return err
 	}
-	result.Undo = a.Suggest(result.Undo)
+	o.Advice = a.UndoAdvice(result)
+	result.Undo = a.Platform().Invoked(result.Undo)
 	o.Result = &result
 	o.Undo = result.Undo
 
@@ -201,20 +190,22 @@ func ApplyRebased(p *api.Patch, apply func(api.Patch) error, compute func() (api
 }
 
 // confirmPatch prompts, and then computes the patch again, so that it keeps what others have changed in the meantime.
-func (a *app) confirmPatch(ctx context.Context, d *decision, o *outcome) error {
-	if err := a.Confirm("this decides all calls of alert " + d.intent.Alert); err != nil {
+func (a *app) confirmPatch(ctx context.Context, d *decision, o *Decided) error {
+	o.Prompted = true
+	if err := ask(a.Env, *o, PrintPatch, "this decides all calls of alert "+d.intent.Alert); err != nil {
 		return err
 	}
 	fresh, err := a.Patch(ctx, d.intent)
 	if err == nil && !reflect.DeepEqual(fresh.Effect, o.Effect) {
 		return cli.Refused("another change has altered the effect; nothing was changed; run the command again")
 	}
+	fresh.Notes = o.Notes // they have been shown, and include those about the preview
 	o.Patch = fresh
 	return err
 }
 
 // verify asks for the patch again. Nothing may be left to do, whatever other clients have changed at the same time.
-func (a *app) verify(ctx context.Context, d *decision, o *outcome) error {
+func (a *app) verify(ctx context.Context, d *decision, o *Decided) error {
 	ended := !d.intent.Until.IsZero() && time.Until(d.intent.Until) < time.Second
 	if len(o.Effect.Changes) == 0 || ended {
 		return nil
@@ -233,47 +224,8 @@ func (a *app) verify(ctx context.Context, d *decision, o *outcome) error {
 	return nil
 }
 
-// printPatch prints the effect of a patch.
-func (a *app) printPatch(p outcome) {
-	cli.PrintEffectLines(a.View(a.Out), cli.EffectLines(a.Platform(), &p.Effect), cli.Made)
-	cli.PrintRows(a.View(a.Out), "breaks", p.Breaks)
-	cli.PrintRows(a.View(a.Out), "denies", p.Denies)
-	for _, text := range p.Learn {
-		a.Stdout().Item("learns ", "%s", terminal.Message(text))
-	}
-	for _, text := range p.Notes {
-		a.Stdout().Item("note   ", "%s", terminal.Message(text))
-	}
-}
-
-// printEdits prints the grants of addresses, which have no effect on verdicts, or all edits. It must not be called within
-// [cli.Env.Print], which would translate their text.
-func (a *app) printEdits(edits []api.PolicyText, all bool) {
-	for _, e := range edits {
-		if all || e.Namespace == "" {
-			folder.PrintDiff(a.Out, policy.Key(e.PolicyName).String(), []byte(e.Before), []byte(e.After))
-		}
-	}
-}
-
-// unapplied ends the output of a change that was only written to files.
-const unapplied = "The active policies are unchanged until you commit or apply the files."
-
-func (a *app) printOutcome(o outcome, d *decision, achieved bool) {
-	if o.Result != nil {
-		a.printChanged(*o.Result)
-	}
-	a.printWritten(o.Written, o.Delete)
-	if text := a.outcomeText(o, d, achieved); text != "" {
-		a.Stdout().Prose("%s", text)
-	}
-	if o.Undo != "" {
-		cli.PrintUndo(a.View(a.Out), o.Undo, achieved && len(o.Pending) == 0)
-	}
-}
-
-// outcomeText returns what the effect does not say about the result, or "".
-func (a *app) outcomeText(o outcome, d *decision, achieved bool) string {
+// summary returns what the effect does not say about the result, or "".
+func (a *app) summary(o Decided, d *decision, achieved bool) string {
 	isTeam := a.Backend != nil && a.Backend.IsTeam()
 	verdict, until := "allowed", d.intent.Until.Local().Format("2006-01-02 15:04:05 MST")
 	if d.intent.Deny {

@@ -2,7 +2,6 @@ package changecmd
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"time"
 
@@ -10,8 +9,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
-	"github.com/bulkhead-firewall/bulkhead/internal/policytools/folder"
-	"github.com/bulkhead-firewall/bulkhead/internal/text/terminal"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/advice"
 )
 
 // Change implements the steps that all commands that change policies share: preview, prompt, apply, report, and confirm
@@ -68,37 +66,80 @@ func (a *app) run(cmd *cobra.Command, c *Change) error {
 	if err != nil && (c.DryRun || guarded) { // a failed preview must not block an urgent change
 		return err
 	}
-	unintended := a.judge(c, preview)
+	previewed, unintended := a.judge(c, preview)
 	if c.DryRun {
-		return a.Print(preview, func() { cli.PrintPreview(a.View(a.Out), preview) })
+		return a.printDryRun(previewed)
 	}
-	if !c.EffectShown && a.PrintsText() {
-		cli.PrintEffect(a.View(a.Err), preview.Effect, cli.Made)
-	}
-	cli.PrintCaveats(a.View(a.Err), preview.Risks, preview.Incomplete)
-	if guarded {
-		a.warn(preview.Warnings)
-	}
-	asked, err := a.approve(c, preview, unintended, "this", func() { a.showDanger(preview) })
-	if err != nil {
-		return err
-	}
-	if fresh, text := cli.Denials(preview.Denies); guarded && !asked && text != "" {
-		a.warnRows("denies", fresh)
-		a.Stderr().Prose("nothing breaks now; %s", text)
-	}
+	question := c.question(a.Env, preview, unintended, "this")
+	review := c.reviewOf(previewed, question != "")
 
+	// An unguarded change may be urgent, and shows only the warnings that its result lacks.
+	reviewsFirst := guarded || review.Prompted
+	if reviewsFirst {
+		if err := a.review(review, question); err != nil {
+			return err
+		}
+	}
 	result, err := a.Client().Apply(cmd.Context(), c.Request)
 	if err != nil {
 		return err
 	}
-	printed := preview.Warnings
-	if !guarded { // print the warnings that the result does not include
-		printed = slices.DeleteFunc(printed, func(w string) bool { return slices.Contains(result.Warnings, w) })
-		a.warnRows("breaks", preview.Breaks)
-		a.warn(printed)
+	if !reviewsFirst {
+		review.Preview.Warnings = slices.DeleteFunc(review.Preview.Warnings, func(w string) bool { return slices.Contains(result.Warnings, w) })
+		_ = a.review(review, "") // the change is applied, so its result must follow
 	}
-	return a.finish(cmd, result, printed)
+
+	applied := a.applied(result, review)
+	if c.Request.Do == api.DoLift {
+		a.addWaived(cmd.Context(), &applied)
+	}
+	if err := cli.Render(a.Env, applied, PrintApplied); err != nil {
+		return err
+	}
+	return a.finish(cmd, applied)
+}
+
+func (a *app) printDryRun(p Previewed) error {
+	if err := a.review(Review{Preview: Previewed{SideEffects: p.SideEffects}}, ""); err != nil {
+		return err
+	}
+	return cli.Render(a.Env, p, func(v cli.View, p Previewed) { cli.PrintPreview(v, p.Preview) })
+}
+
+// reviewOf selects the parts of a preview that the output of a change shows.
+func (c *Change) reviewOf(p Previewed, prompted bool) Review {
+	shown := api.Preview{
+		Created: p.Created, Changed: p.Changed, Removed: p.Removed, Modes: p.Modes, DisplayModes: p.DisplayModes,
+		Breaks: p.Breaks, Opens: p.Opens, Warnings: p.Warnings, Risks: p.Risks, Incomplete: p.Incomplete,
+	}
+	if !c.EffectShown {
+		shown.Effect = p.Effect
+	}
+	if c.guarded() && !prompted {
+		shown.Denies = p.Denies
+	}
+	return Review{Previewed{shown, p.SideEffects}, prompted}
+}
+
+// review prints a review on stderr, so that the output of -o json stays valid. It then asks a question, unless that is empty.
+func (a *app) review(r Review, question string) error {
+	if err := cli.RenderPart(a.Env, a.Err, r, PrintReview); err != nil || question == "" {
+		return err
+	}
+	return a.Confirm(question)
+}
+
+// applied builds the result of a change.
+func (a *app) applied(r api.ApplyResult, review Review) Applied {
+	out := Applied{ApplyResult: r, Review: review, Done: len(cli.Laggards(r.Nodes)) == 0 && r.Pending == nil}
+	out.Undo = a.Platform().Invoked(r.Undo)
+	switch {
+	case r.Pending == nil:
+		out.Advice = a.UndoAdvice(r)
+	case !r.Kubernetes: // there, only this process can confirm it
+		out.Advice = []advice.Advice{{Command: a.Platform().Invoked("bulkhead policy confirm"), Purpose: advice.Record, Change: r.Pending.Generation}}
+	}
+	return out
 }
 
 // setDurations validates --confirm-within and --wait, and copies them to the request.
@@ -118,83 +159,17 @@ func (c *Change) setDurations(cmd *cobra.Command) error {
 	return nil
 }
 
-// finish reports an applied change, without the warnings that were already printed. It then prompts for confirmation if
-// that is required, and checks that the change is active.
-func (a *app) finish(cmd *cobra.Command, r api.ApplyResult, printed []string) error {
-	r.Undo = a.Suggest(r.Undo)
-	err := a.Print(r, func() {
-		r.Warnings = slices.DeleteFunc(r.Warnings, func(w string) bool { return slices.Contains(printed, w) })
-		a.printApplied(r)
-		a.PrintActive(r)
-		a.printUndo(r)
-	})
-	if err != nil {
-		return err
-	}
+// finish prompts for the confirmation of an applied change if that is required, and checks that the change is active.
+func (a *app) finish(cmd *cobra.Command, r Applied) error {
 	if r.Pending != nil {
 		if err := a.promptToKeep(cmd, r); err != nil {
 			return err
 		}
 	}
-	if err := cli.CheckActive(r); err != nil {
+	if err := a.CheckActive(r.ApplyResult); err != nil {
 		return err
 	}
 	return a.reportFailedWorkloads(cmd.Context())
 }
 
-func (a *app) warn(warnings []string) {
-	for _, w := range warnings {
-		a.Stderr().Warning("warning  ", "%s", terminal.Message(w))
-	}
-}
-
-// warnRows lists denied edges on stderr, so that the output of -o json stays valid.
-func (a *app) warnRows(verb string, rows []api.PreviewRow) {
-	out, color := a.Out, a.Color
-	defer func() { a.Out, a.Color = out, color }()
-	a.Out, a.Color = a.Err, color && cli.IsTerminal(a.Err)
-	cli.PrintRows(a.View(a.Out), verb, rows)
-}
-
-func (a *app) printChanged(r api.ApplyResult) {
-	if a.Brief() { // the effect has been printed
-		r = api.ApplyResult{Warnings: r.Warnings}
-	}
-	for _, part := range []struct {
-		word  string
-		names []string
-	}{{"created", r.Created}, {"changed", r.Changed}, {"unchanged", r.Unchanged}, {"removed", r.Removed}} {
-		for _, name := range part.names {
-			fmt.Fprintf(a.Out, "%-9s  %s\n", part.word, name)
-		}
-	}
-	for _, m := range cli.ShownModes(r.Modes, r.DisplayModes) {
-		fmt.Fprintf(a.Out, "mode       %s\n", m)
-	}
-	for _, w := range r.Warnings {
-		a.Stdout().Warning("warning    ", "%s", terminal.Message(w))
-	}
-}
-
-// printWritten lists the files that edits have changed, and the command of [cli.Env.Deletion] unless that is empty.
-func (a *app) printWritten(files []string, deletion string) {
-	folder.PrintWritten(a.Out, files)
-	if deletion != "" {
-		fmt.Fprintf(a.Out, "note   a removed policy stays active unless your tool prunes it; after applying the files, run: %s\n", deletion)
-	}
-}
-
-func (a *app) printApplied(r api.ApplyResult) {
-	a.printChanged(r)
-	if a.Brief() {
-		return
-	}
-	if r.Kubernetes {
-		if len(r.Created)+len(r.Changed)+len(r.Unchanged)+len(r.Removed)+len(r.Modes) == 0 {
-			fmt.Fprintln(a.Out, "nothing to change")
-		}
-		return
-	}
-	pod := a.Words().Pod()
-	fmt.Fprintf(a.Out, "change %d has reached %s\n", r.Generation, cli.Plural(r.Workloads, pod, pod+"s"))
-}
+func (a *app) warn(warnings []string) { cli.PrintWarnings(a.View(a.Err), warnings) }

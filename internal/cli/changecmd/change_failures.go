@@ -31,7 +31,8 @@ func (a *app) awaitServices(ctx context.Context, affected func(api.ServiceMode) 
 		case err != nil || i < 0:
 			return err
 		case time.Now().After(deadline):
-			return cli.Refused("the change is stored, but not confirmed for %s: %s", modes[i].Service, modes[i].Protection.Reason)
+			return cli.Refused("the change is stored, but not confirmed for %s: %s; to find the cause, run: %s",
+				a.Platform().Name(modes[i].Service), modes[i].Protection.Reason, command.Doctor(""))
 		case !cli.Sleep(ctx, poll):
 			return ctx.Err()
 		}
@@ -58,8 +59,9 @@ func (a *app) checkLowered(ctx context.Context, mode string, isNamed func(servic
 		return nil
 	}
 	const maxNamed = 5
-	return cli.Refused("another setting still enforces %s; to end an outage now, turn on the emergency switch: %s",
-		count.List(blocking, maxNamed), a.Suggest(command.AllModes(policy.Learn.String()).String()))
+	return cli.Refused("another setting still enforces %s; change that setting, or allow the blocked calls, which this lists: %s; "+
+		"to end an outage now, turn on the emergency switch: %s",
+		count.List(blocking, maxNamed), command.Alerts(), command.AllModes(policy.Learn.String()))
 }
 
 // reportFailedWorkloads warns if a stored change could not be applied to some of the node's workloads, and returns an
@@ -75,9 +77,11 @@ func (a *app) reportFailedWorkloads(ctx context.Context) error {
 	if len(failed) == 0 {
 		return nil
 	}
-	example := cli.WorkloadName(failed[0]) + ": " + failed[0].Error
+	words := a.Platform()
+	workload := words.Choose("workload", "container")
+	example := words.Name(cli.WorkloadName(failed[0])) + ": " + failed[0].Error
 	text := fmt.Sprintf("the change is stored but not active in %s; %s; see bulkhead doctor",
-		cli.Plural(len(failed), "workload", "workloads"), quote.Text(example))
+		cli.Plural(len(failed), workload, workload+"s"), quote.Text(example))
 	if len(failed) == status.Workloads {
 		return errors.New(text)
 	}

@@ -3,7 +3,6 @@ package changecmd
 import (
 	"context"
 	"encoding/json"
-	"fmt"
 
 	"github.com/spf13/cobra"
 
@@ -24,14 +23,27 @@ func (a *app) refusePrograms(cmd *cobra.Command, d *decision, name string) error
 	}
 
 	r := api.ReviewRequest{Decision: program.Refuse, Client: service}
-	text := "Nothing was changed (dry run)."
 	if !d.DryRun {
 		if _, err := a.RawClient().Decide(cmd.Context(), r); err != nil {
 			return err
 		}
-		text = "Programs that were not in the image of " + a.Show(service) + " now raise high alerts."
 	}
-	return a.Print(r, func() { fmt.Fprintln(a.Out, text) })
+	return cli.Render(a.Env, RefusedPrograms{r, d.DryRun}, PrintRefusedPrograms)
+}
+
+// RefusedPrograms is the result of "deny SERVICE change:programs".
+type RefusedPrograms struct {
+	api.ReviewRequest
+	DryRun bool `json:"dryRun,omitempty"`
+}
+
+// PrintRefusedPrograms prints that result.
+func PrintRefusedPrograms(v cli.View, r RefusedPrograms) {
+	if r.DryRun {
+		v.Prose("Nothing was changed (dry run).")
+		return
+	}
+	v.Prose("Programs that were not in the image of %s now raise high alerts.", v.Name(r.Client))
 }
 
 // clientNamed returns the client of the alert with an ID, or else the service with that name.

@@ -12,6 +12,8 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/advice"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/count"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 )
@@ -44,14 +46,8 @@ func (a *app) emergencySwitch(cmd *cobra.Command) error {
 	}
 
 	mode := modeAfterSwitch(r, direct)
-	err = a.Print(mode, func() {
-		a.printMode(mode)
-		fmt.Fprintf(a.Out, "the emergency switch overrides all declared modes until you run: %s\n", cli.LiftCommand)
-		if answered {
-			r.Nodes = mode.Nodes
-			a.PrintActive(r)
-		}
-	})
+	lift := advice.Advice{Command: a.Platform().Invoked(command.Lift().String()), Purpose: advice.Enforce}
+	err = cli.Render(a.Env, Switched{mode, answered, []advice.Advice{lift}}, PrintSwitched)
 	if err == nil {
 		err = a.checkSwitched(mode.Nodes, direct, answered)
 	}
@@ -132,14 +128,8 @@ func (a *app) liftSwitch(cmd *cobra.Command, f modeFlags) error {
 
 	c := Change{Request: api.ApplyRequest{Do: api.DoLift}, DryRun: f.dryRun, Yes: f.yes, within: f.within, wait: switchWait}
 	err := a.run(cmd, &c)
-	if f.dryRun {
-		return err
-	}
-	if err != nil && a.Kube != nil {
+	if err != nil && a.Kube != nil && !f.dryRun {
 		a.liftOnMissingNodes(ctx)
-	}
-	if err == nil {
-		a.printWaived(ctx)
 	}
 	return err
 }
@@ -185,15 +175,20 @@ func (a *app) warnOfDirectLifts(results []directResult) {
 	}
 }
 
-// printWaived prints a hint if the emergency switch let connections pass that policy denies. It ignores errors, because
-// the switch has already been lifted and the command has succeeded.
-func (a *app) printWaived(ctx context.Context) {
-	review, err := a.Client().Review(ctx)
-	passed := slices.DeleteFunc(slices.Concat(review.Held, review.Denied), func(e api.HeldEdge) bool {
-		return e.Waiver != string(flow.BySwitch) || e.Decided != nil
-	})
-	if err == nil && len(passed) > 0 {
-		connections := cli.Plural(len(passed), "connection that policy denies", "connections that policy denies")
-		fmt.Fprintf(a.Err, "%s passed under the switch; see: %s\n", connections, a.Suggest("bulkhead review"))
+// addWaived counts the connections that the emergency switch let pass although policy denies them. It ignores errors,
+// because the switch has already been lifted.
+func (a *app) addWaived(ctx context.Context, r *Applied) {
+	if !r.Done { // a prompt must not be delayed, and a missing node would hold up the query
+		return
+	}
+	review, _ := a.Client().Review(ctx)
+	for _, e := range slices.Concat(review.Held, review.Denied) {
+		if e.Waiver == string(flow.BySwitch) && e.Decided == nil {
+			r.Waived++
+		}
+	}
+	if r.Waived > 0 {
+		inspect := advice.Advice{Command: a.Platform().Invoked(command.Review("").String()), Purpose: advice.Inspect}
+		r.Advice = slices.Insert(r.Advice, 0, inspect)
 	}
 }

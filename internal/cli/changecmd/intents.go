@@ -20,15 +20,15 @@ func (c *Change) guarded() bool {
 	return !c.Yes && !lowers && c.Request.Do != api.DoUndo
 }
 
-// judge returns the consequences of a preview that a change does not intend, and warns about those that no other line shows.
-func (a *app) judge(c *Change, p api.Preview) []api.Consequence {
+// judge returns the consequences of a preview that a change does not intend, and adds those that no other line shows to the
+// preview.
+func (a *app) judge(c *Change, p api.Preview) (Previewed, []api.Consequence) {
 	unintended := impact.Unintended(c.Request, p, c.members...)
-	a.warn(impact.AlsoWarning(unintended, a.Show))
-	return unintended
+	return Previewed{p, impact.AlsoWarning(unintended, a.Platform().End)}, unintended
 }
 
-// question returns the beginning of the prompt about some consequences, and about a number of removed policies.
-func (a *app) question(list []api.Consequence, removed int) string {
+// describeHeld returns the predicate of the prompt about some consequences, and about a number of removed policies.
+func describeHeld(words cli.Platform, list []api.Consequence, removed int) string {
 	var effects, opened []string
 	var others []api.Consequence
 	broken, incomplete := 0, false
@@ -39,7 +39,7 @@ func (a *app) question(list []api.Consequence, removed int) string {
 		case api.ConsequenceIncomplete:
 			incomplete = true
 		case api.ConsequenceEndsIsolation, api.ConsequenceOpensLookups, api.ConsequenceOpensNode:
-			opened = append(opened, impact.Side(c, a.Show))
+			opened = append(opened, impact.Side(c, words.End))
 		default:
 			others = append(others, c)
 		}
@@ -55,7 +55,7 @@ func (a *app) question(list []api.Consequence, removed int) string {
 		effects = append(effects, "opens "+count.List(opened, maxListed))
 	}
 	if len(others) > 0 {
-		effects = append(effects, "will "+impact.Enumerate(others, a.Show, maxListed))
+		effects = append(effects, "will "+impact.Enumerate(others, words.End, maxListed))
 	}
 	if incomplete {
 		effects = append(effects, "may break connections that the incomplete preview does not show")

@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -14,8 +13,6 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
 	"github.com/bulkhead-firewall/bulkhead/internal/directory"
-	"github.com/bulkhead-firewall/bulkhead/internal/model/impact"
-	"github.com/bulkhead-firewall/bulkhead/internal/text/terminal"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -126,7 +123,7 @@ func (a *app) setServiceMode(cmd *cobra.Command, service, mode string, f modeFla
 	case f.within != 0 || len(services) > 1:
 		err = a.run(cmd, &Change{Request: request, mode: mode, members: members, Yes: f.yes, within: f.within})
 	default:
-		err = a.setMode(cmd, &Change{Request: request, mode: mode, members: members, Yes: f.yes})
+		err = a.setMode(cmd, service, &Change{Request: request, mode: mode, members: members, Yes: f.yes})
 	}
 	if err != nil {
 		return err
@@ -218,10 +215,10 @@ func (a *app) listModes(cmd *cobra.Command, service string) error {
 	if err != nil {
 		return err
 	}
-	kept := []api.ServiceMode{} // not nil, so that JSON has an empty list
+	kept := []ModeRow{} // not nil, so that JSON has an empty list
 	for _, m := range modes {
 		if selected.Matches(m.Service) {
-			kept = append(kept, m)
+			kept = append(kept, ModeRow{m, m.Life == string(directory.Gone) && !m.ByCommand && service == "*"})
 		}
 	}
 	if len(kept) == 0 && service != "*" {
@@ -235,19 +232,10 @@ func (a *app) listModes(cmd *cobra.Command, service string) error {
 	for _, text := range caveats {
 		a.Warn("%s", text)
 	}
-	return cli.PrintList(a.Env, kept, kept, cli.ServiceName, func() {
-		var rows [][]string
-		for _, m := range kept {
-			if m.Life == string(directory.Gone) && !m.ByCommand && service == "*" {
-				continue
-			}
-			name := cmp.Or(m.DisplayName, cli.ServiceName(m), "(new services)")
-			isolated := strings.Join(m.Isolated, ",")
-			warnings := strings.Join(m.Warnings, "; ")
-			rows = append(rows, []string{name, m.Mode, isolated, strconv.Itoa(m.Workloads), origin(m), warnings})
-		}
-		a.Table("SERVICE MODE ISOLATED WORKLOADS FROM WARNING", rows)
-	})
+	if a.Output == "name" {
+		return cli.PrintList(a.Env, kept, kept, func(m ModeRow) string { return cli.ServiceName(m.ServiceMode) }, nil)
+	}
+	return cli.Render(a.Env, kept, PrintModes)
 }
 
 // origin describes where a mode comes from.
@@ -277,7 +265,7 @@ func mayEnforce(mode string) bool { return mode == policy.Enforce.String() || mo
 const optionalPreview = 5 * time.Second
 
 // setMode sets the mode of one name, for a change that needs no later confirmation.
-func (a *app) setMode(cmd *cobra.Command, c *Change) error {
+func (a *app) setMode(cmd *cobra.Command, name string, c *Change) error {
 	// A lower mode may be urgent. Its preview waits for no other node, and its failure does not stop it.
 	guarded := c.guarded()
 	ctx := cmd.Context()
@@ -287,16 +275,22 @@ func (a *app) setMode(cmd *cobra.Command, c *Change) error {
 		defer cancel()
 	}
 	p, err := a.Client().Preview(ctx, c.Request)
-	if guarded {
-		if err != nil {
-			return err
-		}
-		a.warnRows("breaks", p.Breaks)
-		cli.PrintCaveats(a.View(a.Err), p.Risks, p.Incomplete)
+	if err != nil && guarded {
+		return err
 	}
 
-	unintended := a.judge(c, p)
-	if _, err := a.approve(c, p, unintended, c.mode, func() { a.warn(p.Warnings) }); err != nil {
+	// Only the mode is the subject here. Its warnings come with the result, unless they bear on a question.
+	previewed, unintended := a.judge(c, p)
+	question := c.question(a.Env, p, unintended, c.mode)
+	review := Review{Previewed{SideEffects: previewed.SideEffects}, question != ""}
+	shown := &review.Preview
+	if guarded {
+		shown.Breaks, shown.Risks, shown.Incomplete = p.Breaks, p.Risks, p.Incomplete
+	}
+	if review.Prompted {
+		shown.Warnings = p.Warnings
+	}
+	if err := a.review(review, question); err != nil {
 		return err
 	}
 
@@ -304,34 +298,12 @@ func (a *app) setMode(cmd *cobra.Command, c *Change) error {
 	if err != nil {
 		return err
 	}
-	if printed := impact.AlsoWarning(unintended, a.Show); a.PrintsText() {
-		actual.Warnings = slices.DeleteFunc(actual.Warnings, func(w string) bool { return slices.Contains(printed, w) })
+	result := ModeSet{ServiceMode: actual, Review: review, Name: name}
+	if isUndeployed(actual) {
+		result.Similar = a.SimilarService(cmp.Or(actual.DisplayName, actual.Service))
 	}
-	if err := a.Print(actual, func() { a.printMode(actual) }); err != nil {
+	if err := cli.Render(a.Env, result, PrintModeSet); err != nil {
 		return err
 	}
 	return a.reportFailedWorkloads(cmd.Context())
-}
-
-func (a *app) printMode(m api.ServiceMode) {
-	for _, w := range m.Warnings {
-		a.Stdout().Warning("warning  ", "%s", terminal.Message(w))
-	}
-	if m.Life == string(directory.Announced) && m.Workloads == 0 {
-		fmt.Fprintf(a.Out, "%s: %s; no such service is known yet, so the mode applies once it is deployed\n",
-			cmp.Or(m.DisplayName, m.Service), a.Colorize(m.Mode))
-		if like := a.SimilarService(cmp.Or(m.DisplayName, m.Service)); like != "" {
-			a.Stdout().Warning("warning  ", "did you mean %s? Its mode is unchanged", like)
-		}
-		return
-	}
-	if m.Mode == api.ModeDefault && m.Workloads == 0 && m.Service != "*" { // a known service has the mode that applies now
-		fmt.Fprintf(a.Out, "%s: has no mode of its own, and no such service is known\n", a.Show(m.Service))
-		return
-	}
-	workloads := cli.Plural(m.Workloads, "workload", "workloads")
-	if m.Unconfirmed > 0 {
-		workloads = fmt.Sprintf("%d of %s", max(m.Workloads-m.Unconfirmed, 0), workloads)
-	}
-	fmt.Fprintf(a.Out, "%s: %s, active in %s\n", cmp.Or(a.Show(cli.ServiceName(m)), "all services"), a.Colorize(m.Mode), workloads)
 }

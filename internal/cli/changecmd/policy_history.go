@@ -71,7 +71,7 @@ func (a *app) listGenerations(list []api.Generation) {
 	var rows [][]string
 	for _, g := range list {
 		rows = append(rows, []string{
-			command.ChangeName(g.Number), cli.Age(g.Time), g.Cause,
+			command.ChangeName(g.Number), cli.Age(g.Time), shownCause(g.Cause),
 			strconv.Itoa(g.Created), strconv.Itoa(g.Changed), strconv.Itoa(g.Removed), strconv.Itoa(g.Modes),
 			g.State, g.Who, g.Message,
 		})
@@ -84,7 +84,7 @@ const modeOf = "mode of "
 
 func (a *app) printGeneration(g api.Generation) {
 	fmt.Fprintf(a.Out, "generation %s  %s by %s at %s\n",
-		command.ChangeName(g.Number), g.Cause, g.Who, g.Time.Local().Format("2006-01-02 15:04:05"))
+		command.ChangeName(g.Number), shownCause(g.Cause), g.Who, g.Time.Local().Format("2006-01-02 15:04:05"))
 	if g.Message != "" {
 		fmt.Fprintf(a.Out, "message     %s\n", g.Message)
 	}

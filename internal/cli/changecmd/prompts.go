@@ -11,54 +11,53 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/impact"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/advice"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 )
 
-// approve prompts if a change has consequences that it does not intend, or removes active policies unasked. show prints
-// what the user needs for the answer, and subject begins the question. A change that is guarded or was confirmed is then
-// bound to its preview.
-func (a *app) approve(c *Change, p api.Preview, unintended []api.Consequence, subject string, show func()) (asked bool, _ error) {
+// question returns the prompt for a change that has consequences which it does not intend, or that removes active policies
+// unasked. It is empty if there is nothing to ask, and otherwise begins with subject. A change that is guarded or needs an
+// answer is bound to its preview.
+func (c *Change) question(env *cli.Env, p api.Preview, unintended []api.Consequence, subject string) string {
 	held := unintended
 	switch {
-	case c.Yes || !c.guarded() && !a.Interactive:
-		return false, nil
-	case !a.Interactive:
+	case c.Yes || !c.guarded() && !env.Interactive:
+		return ""
+	case !env.Interactive:
 		held = impact.OfKind(unintended, outages...)
 	}
 
-	asked = len(held) > 0 || c.removals && removedPolicies(p) > 0
-	if asked || c.guarded() {
+	asks := len(held) > 0 || c.removals && removedPolicies(p) > 0
+	if asks || c.guarded() {
 		c.Request.Token = p.Token
 	}
-	if !asked {
-		return false, nil
+	if !asks {
+		return ""
 	}
-	show()
-	return true, a.Confirm(subject + " " + a.question(held, removedPolicies(p)))
+	return subject + " " + describeHeld(env.Platform(), held, removedPolicies(p))
 }
 
-// showDanger prints the parts of a preview that a question is about.
-func (a *app) showDanger(p api.Preview) {
-	for _, name := range p.Removed {
-		fmt.Fprintf(a.Err, "would remove  %s\n", name)
+// ask prints the first part of a result, and prompts. If the output is for a program, that part goes to stderr.
+func ask[R any](env *cli.Env, part R, print func(cli.View, R), question string) error {
+	if err := env.Aside(func() error { return cli.RenderPart(env, env.Out, part, print) }); err != nil {
+		return err
 	}
-	for _, m := range cli.ShownModes(p.Modes, p.DisplayModes) {
-		fmt.Fprintf(a.Err, "would set     %s\n", m)
-	}
-	a.warnRows("breaks", p.Breaks)
+	return env.Confirm(question)
 }
 
 func removedPolicies(p api.Preview) int { return len(p.Removed) - len(p.RemovedShadows) }
 
 // promptToKeep asks whether to keep a change that awaits confirmation. Without a terminal, it prints the command that
 // confirms it. If no answer arrives, the change is rolled back.
-func (a *app) promptToKeep(cmd *cobra.Command, r api.ApplyResult) error {
+func (a *app) promptToKeep(cmd *cobra.Command, r Applied) error {
 	p := *r.Pending
-	where := ": bulkhead policy confirm"
+	name := command.ChangeName(p.Generation)
+	where := ": " + commandFor(r.Advice, advice.Record)
 	if r.Kubernetes { // in Kubernetes, this process performs the rollback
 		where = " here"
 	}
 	remaining := time.Duration(p.Seconds * float64(time.Second)).Round(time.Second)
-	a.Stderr().Prose("generation %d will be rolled back in %v unless it is confirmed%s", p.Generation, remaining, where)
+	a.View(a.Err).Prose("generation %s will be rolled back in %v unless it is confirmed%s", name, remaining, where)
 	if !a.Interactive || a.Output != "table" {
 		return nil
 	}
@@ -78,21 +77,21 @@ func (a *app) promptToKeep(cmd *cobra.Command, r api.ApplyResult) error {
 		if _, err := a.Client().Apply(cmd.Context(), api.ApplyRequest{Do: api.DoRollback, Pending: p.Generation}); err != nil {
 			return err
 		}
-		return cli.Refused("generation %d was declined and has been rolled back", p.Generation)
+		return cli.Refused("generation %s was declined and has been rolled back", name)
 	case <-time.After(remaining):
 		fmt.Fprintln(a.Err)
 		if g, err := a.Client().Generation(cmd.Context(), p.Generation); err == nil && g.State == "confirmed" {
-			fmt.Fprintf(a.Err, "generation %d was confirmed by another client\n", p.Generation)
+			fmt.Fprintf(a.Err, "generation %s was confirmed by another client\n", name)
 			return nil
 		}
-		return cli.Refused("generation %d was not confirmed and has been rolled back", p.Generation)
+		return cli.Refused("generation %s was not confirmed and has been rolled back", name)
 	case <-cmd.Context().Done():
 		fmt.Fprintln(a.Err)
 		if r.Kubernetes {
-			return cli.Refused("generation %d was not confirmed and has been rolled back", p.Generation)
+			return cli.Refused("generation %s was not confirmed and has been rolled back", name)
 		}
-		return cli.Refused("generation %d will be rolled back at %s unless you run: bulkhead policy confirm",
-			p.Generation, cli.Clock(p.Deadline))
+		return cli.Refused("generation %s will be rolled back at %s unless you run: bulkhead policy confirm",
+			name, cli.Clock(p.Deadline))
 	}
 }
 
@@ -101,5 +100,5 @@ func (a *app) confirmGeneration(cmd *cobra.Command, n uint64) error {
 	if err != nil {
 		return err
 	}
-	return a.Print(p, func() { fmt.Fprintf(a.Out, "generation %d is confirmed\n", p.Generation) })
+	return a.Print(p, func() { fmt.Fprintf(a.Out, "generation %s is confirmed\n", command.ChangeName(p.Generation)) })
 }

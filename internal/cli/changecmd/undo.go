@@ -70,7 +70,7 @@ func (a *app) runUndo(cmd *cobra.Command, c *Change, out string) error {
 	if preview.Reversal == nil {
 		return errors.New("the daemon is too old to undo a single change; upgrade it, or use: bulkhead policy rollback")
 	}
-	if err := a.CheckWithinNamespace(preview, fmt.Sprint("change ", preview.Reversal.Change.Number)); err != nil {
+	if err := a.CheckWithinNamespace(preview, "change "+command.ChangeName(preview.Reversal.Change.Number)); err != nil {
 		return err
 	}
 	if out != "" {
@@ -78,40 +78,44 @@ func (a *app) runUndo(cmd *cobra.Command, c *Change, out string) error {
 			return err
 		}
 	}
-	unintended := a.judge(c, preview)
-	if c.DryRun {
-		return a.Print(preview, func() { a.printReversal(preview) })
-	}
-	if out != "" {
-		return a.writeReversal(cmd.Context(), preview, out)
-	}
-	if a.PrintsText() {
-		if err := a.Print(nil, func() { a.printReversal(preview) }); err != nil {
-			return err
-		}
-	} else {
-		cli.PrintCaveats(a.View(a.Err), preview.Risks, preview.Incomplete)
-		a.warn(preview.Warnings)
+	previewed, unintended := a.judge(c, preview)
+	switch {
+	case c.DryRun:
+		return cli.Render(a.Env, previewed, PrintReversal)
+	case out != "":
+		return a.writeReversal(cmd.Context(), previewed, out)
 	}
 
-	// The change that was shown is the one to revert, even if another has been made since.
+	// The change that was previewed is the one to revert, even if another has been made since.
 	c.Request.Change = preview.Reversal.Change.Number
-	if _, err := a.approve(c, preview, unintended, "this", func() {}); err != nil { // the preview is printed already
+	question := c.question(a.Env, preview, unintended, "this")
+	switch {
+	case question != "":
+		err = ask(a.Env, previewed, PrintReversal, question)
+	case !a.PrintsText(): // scripts log the warnings
+		warnings := api.Preview{Warnings: preview.Warnings, Risks: preview.Risks, Incomplete: preview.Incomplete}
+		err = a.review(Review{Preview: Previewed{warnings, previewed.SideEffects}}, "")
+	}
+	if err != nil {
 		return err
 	}
+
 	affected := a.affectedBy(cmd.Context(), preview)
 	result, err := a.Client().Apply(cmd.Context(), c.Request)
 	if err != nil {
 		return err
 	}
+	applied := a.applied(result, Review{previewed, question != ""})
 
 	// --wait reports the nodes itself, and a prompt for confirmation must not be delayed.
 	if affected != nil && c.within+c.wait == 0 {
-		if err := a.awaitServices(cmd.Context(), affected); err != nil {
-			return cmp.Or(a.Print(result, func() { a.printChanged(result) }), err)
-		}
+		err = a.awaitServices(cmd.Context(), affected)
+		applied.Done = applied.Done && err == nil
 	}
-	return a.finish(cmd, result, preview.Warnings)
+	if err := cmp.Or(cli.Render(a.Env, applied, PrintUndone), err); err != nil {
+		return err
+	}
+	return a.finish(cmd, applied)
 }
 
 // previewUndo previews an undo. On a host, --namespace selects the latest change of that project.
@@ -165,7 +169,7 @@ func (a *app) checkUnapplied(ctx context.Context, r *api.Reversal, dir string, i
 	var names []string
 	for _, key := range keys {
 		if !reverted[key] {
-			names = append(names, key.String())
+			names = append(names, cli.ShownPolicy(a.Platform(), key.String()))
 		}
 	}
 
@@ -183,10 +187,10 @@ func (a *app) checkUnapplied(ctx context.Context, r *api.Reversal, dir string, i
 }
 
 // writeReversal reverts a change in the files of a folder.
-func (a *app) writeReversal(ctx context.Context, p api.Preview, dir string) error {
+func (a *app) writeReversal(ctx context.Context, p Previewed, dir string) error {
 	if g := p.Reversal.Change; g.Modes > 0 || len(p.Reversal.Edits) == 0 {
-		return cli.Refused("policy files cannot revert change %d, which set modes or left no edit of a policy; "+
-			"nothing was written; omit --out", g.Number)
+		return cli.Refused("policy files cannot revert change %s, which set modes or left no edit of a policy; "+
+			"nothing was written; omit --out", command.ChangeName(g.Number))
 	}
 	written, err := folder.Write(dir, p.Reversal.Edits)
 	if err == nil {
@@ -196,33 +200,6 @@ func (a *app) writeReversal(ctx context.Context, p api.Preview, dir string) erro
 		return err
 	}
 
-	result := struct {
-		api.Preview
-		Written []string `json:"written"`
-		Delete  string   `json:"delete,omitempty"` // see outcome
-	}{p, written, a.Deletion(ctx, p.Reversal.Edits)}
-	return a.Print(result, func() {
-		a.printReversal(p)
-		a.printWritten(written, result.Delete)
-		a.Stdout().Prose(unapplied)
-	})
-}
-
-func (a *app) printReversal(p api.Preview) {
-	g := p.Reversal.Change
-	a.Stdout().Prose("This reverts change %d (%s), made by %s on %s.", g.Number, cmp.Or(g.Message, g.Cause), g.Who, cli.Date(g.Time))
-	cli.PrintPreview(a.View(a.Out), p)
-}
-
-// printUndo ends the output of an applied change.
-func (a *app) printUndo(r api.ApplyResult) {
-	done := cli.CheckActive(r) == nil && r.Pending == nil
-	switch {
-	case r.Undone != 0 && done:
-		fmt.Fprintf(a.Out, "Done. Change %d is undone.\n", r.Undone)
-	case r.Undone != 0:
-		fmt.Fprintf(a.Out, "Change %d is undone.\n", r.Undone)
-	case r.Undo != "" && r.Pending == nil:
-		cli.PrintUndo(a.View(a.Out), r.Undo, done)
-	}
+	deletion := a.Deletion(ctx, p.Reversal.Edits)
+	return cli.Render(a.Env, RevertedFiles{p, written, removedFiles(written), deletion, deletionAdvice(deletion)}, PrintRevertedFiles)
 }
