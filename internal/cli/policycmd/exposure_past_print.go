@@ -12,6 +12,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/model/history"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/past"
 	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/count"
 )
 
@@ -146,9 +147,9 @@ func changeText(v cli.View, c past.Change, node string) string {
 	case c.Number == 0:
 		return text
 	case node != "" && c.Node != node:
-		return fmt.Sprintf("%s (change %d on %s)", text, c.Number, c.Node)
+		return fmt.Sprintf("%s (change %s on %s)", text, command.ChangeName(c.Number), c.Node)
 	}
-	return fmt.Sprintf("%s (change %d)", text, c.Number)
+	return fmt.Sprintf("%s (change %s)", text, command.ChangeName(c.Number))
 }
 
 func gainsText(v cli.View, list []api.Widening) string {
