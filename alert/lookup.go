@@ -17,7 +17,7 @@ type Lookup struct {
 	Name     string // empty if the filter could not read the query
 	Domain   string // set if the name is one of many under this domain, which share an alert
 	Policy   string // a policy that restricts the workload's lookups
-	Rule     string // the Deny rule that would block a call to the name, if any
+	Rule     string // the Deny rule that would block every call to the name, if any
 	Stopped  bool
 	Searched []string // the name under each search domain, if that was stopped too
 
@@ -69,7 +69,8 @@ func (l Lookup) Alert(node string) Alert {
 			a.Advice = "if this is expected, first edit the rule " + l.Rule + ", which denies calls to it"
 			break
 		}
-		a.Advice = "if this is expected: " + command.Allow(a.LookupCall().Shown(a.show)).String()
+		a.Advice = "if this is expected: " + command.Allow(a.LookupCall().Shown(a.show)).String() +
+			"; if policy also denies the call that follows, that raises an alert with its port"
 		if len(l.Searched) > 0 {
 			a.Advice = "if it is short for " + strings.Join(l.Searched, " or ") + ", allow that name; otherwise, " + a.Advice
 		}
@@ -77,9 +78,9 @@ func (l Lookup) Alert(node string) Alert {
 	return a
 }
 
-// LookupCall returns the call that most likely follows the lookup in an alert of kind [DeniedLookup].
+// LookupCall returns the lookup in an alert of kind [DeniedLookup]. It has no port, because the call was never made.
 func (a *Alert) LookupCall() command.Call {
-	return command.AfterLookup(a.Client.Service, a.Server.Name)
+	return command.Lookup(a.Client.Service, a.Server.Name)
 }
 
 // lookupSubject returns the name that an alert about a lookup can allow, or "".

@@ -202,7 +202,7 @@ func TestProtectRestrictsLookups(t *testing.T) {
 	s.resolves("api.vendor.example", true)
 	s.await("bulkhead alerts -o json", "looks up api.vendor.example,")
 	out = s.run(4, step, "it also looked up api.vendor.example")
-	s.run(0, s.printed(out, "to allow it:"))
+	step = s.printed(out, "to allow it:") + " --yes"
 	s.run(4, step+" --out files", "wrote")
 	s.run(1, "grep 'mode: shadow' files/*db-lookups*")
 	out = s.run(0, step)
@@ -214,8 +214,10 @@ func TestProtectRestrictsLookups(t *testing.T) {
 	s.resolves("_ldap._tcp.corp.example", true)
 	s.resolves("api.vendor.example", true)
 
-	// One command makes a new call work.
-	dnstest.Serve(t, "/run/netns/"+s.Outside.NetNS, netip.AddrPortFrom(vendorAddr, 443))
+	// The advice for a new name allows its lookup, and then the port that the call really has.
+	for _, port := range []uint16{443, 8443} {
+		dnstest.Serve(t, "/run/netns/"+s.Outside.NetNS, netip.AddrPortFrom(vendorAddr, port))
+	}
 	s.resolves("absent.example", false)
 	s.resolves("new.partner.example", false)
 	s.await("bulkhead alerts -o json", "looks up new.partner.example,")
@@ -223,13 +225,18 @@ func TestProtectRestrictsLookups(t *testing.T) {
 	if strings.Contains(alerts, "absent.example") {
 		t.Error("got an alert for a name that never existed, want none")
 	}
-	s.run(0, protectShop, "blocked  shop/db → new.partner.example lookup", "allow shop/db new.partner.example TCP/443")
+	s.run(0, protectShop, "blocked  shop/db → new.partner.example lookup", "allow shop/db new.partner.example lookup")
 	s.run(0, "bulkhead review", "denied  shop/db → new.partner.example lookup")
 	s.run(0, "bulkhead status --details", " lookup")
 	id := regexp.MustCompile(`"id": ?"(\w+)"`).FindStringSubmatch(alerts)[1]
-	s.run(0, "bulkhead allow "+id+" new.partner.example", "443 is assumed")
+	s.run(0, "bulkhead allow "+id+" new.partner.example", "this allows no connection")
 	s.resolves("new.partner.example", true)
-	dnstest.Dial(t, s.db, "tcp", netip.AddrPortFrom(vendorAddr, 443))
+	s.run(3, "bulkhead explain shop/db new.partner.example 443")
+	s.run(1, fmt.Sprintf("nsenter --net=%s timeout 2 bash -c '</dev/tcp/%s/8443' || exit 1", s.db, vendorAddr))
+	s.await("bulkhead alerts -o json", " new.partner.example:TCP/8443")
+	s.run(0, regexp.MustCompile(`bulkhead allow \w+ new.partner.example:TCP/8443`).FindString(s.run(0, "bulkhead alerts -o json")))
+	dnstest.Dial(t, s.db, "tcp", netip.AddrPortFrom(vendorAddr, 8443))
+	s.run(3, "bulkhead explain shop/db new.partner.example 443")
 
 	s.run(0, "bulkhead allow shop/db unrelated.example lookup", "DNS lookups of unrelated.example by shop/db")
 	s.resolves("unrelated.example", true)

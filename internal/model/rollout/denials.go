@@ -73,7 +73,7 @@ func (f *Facts) denials(o *Options) (open []Denial, futile int) {
 	return open, futile
 }
 
-// lookupDenial converts a denied lookup. The call that would have followed was never made, so its port is a guess.
+// lookupDenial converts a denied lookup. The call that would have followed was never made, so only the lookup can be decided.
 func (f *Facts) lookupDenial(l api.DeniedLookup, o *Options) Denial {
 	edge := api.Edge{Client: l.Client, Server: l.Name, Protocol: api.ProtocolLookup}
 	d := Denial{HeldEdge: api.HeldEdge{Edge: edge, State: l.State, Reason: l.Reason}}
@@ -85,8 +85,6 @@ func (f *Facts) lookupDenial(l api.DeniedLookup, o *Options) Denial {
 	lookup := command.Lookup(client, l.Name)
 	if l.Rule != "" {
 		d.Reason += "; the rule " + l.Rule + " also denies calls to it"
-	} else if call := command.AfterLookup(client, l.Name); call != lookup {
-		d.Commands = []string{command.Allow(call).Out(o.Out).String()}
 	}
 	d.Commands = append(d.Commands, command.Allow(lookup).Out(o.Out).String(), command.Deny(lookup).Out(o.Out).String())
 	return d

@@ -74,11 +74,7 @@ func (r *Run) completeList(plan *Plan, row api.ServiceLookups, names []string, t
 
 	const maxListed = 5
 	for _, name := range requested[:min(len(requested), maxListed)] {
-		call := command.AfterLookup(r.Facts.Words.Name(row.Service), name)
-		allow := command.Allow(call).Out(r.Opts.Out).String()
-		if call.Protocol == api.ProtocolLookup { // no rule can have it, and only this step edits a shadow
-			allow = r.listCommand(row.Service, strings.TrimPrefix(q.Answer+"+"+name, "+"))
-		}
+		allow := r.listCommand(row.Service, strings.TrimPrefix(q.Answer+"+"+name, "+")) // only this step edits a shadow
 		waitf("it also looked up %s; to deny that, add --accept %s:%s; to allow it: %s", name, RiskBreaks, r.Facts.Words.Name(row.Service), terminal.Verbatim(allow))
 	}
 	return nil, false

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/identity"
@@ -112,15 +113,16 @@ func (s *State) ExplainLookup(words directory.Words, clients []identity.Peer, r 
 	return x, client.Workload, nil
 }
 
-// RuleAfterLookup returns the Deny rule that blocks the call that most likely follows a workload's lookup of a name, or "".
-// No command allows such a call.
+// RuleAfterLookup returns the Deny rule that blocks a workload's calls to a name on every port, or "". No command allows
+// such a call.
 func (s *State) RuleAfterLookup(w *identity.Workload, name string) string {
-	call := command.AfterLookup(w.Service.String(), name)
-	if call.Port == 0 {
+	isHost := !strings.Contains("."+name, "._") && !strings.HasSuffix(name, ".arpa")
+	if !isHost { // no call follows the lookup of a service record or a reverse name
 		return ""
 	}
 
-	c := policy.Connection{Client: resolve.PodPeer(w), Protocol: identity.TCP, Port: call.Port, Names: []string{name}}
+	// Only a rule without ports matches a connection that has no protocol.
+	c := policy.Connection{Client: resolve.PodPeer(w), Protocol: identity.AnyProtocol, Names: []string{name}}
 	c.Server = identity.Peer{Kind: identity.World, Addr: directory.SomeHost}
 	if c.Client.Addr.Is6() {
 		c.Server.Addr = directory.SomeHost6

@@ -9,10 +9,11 @@ import (
 )
 
 func TestRuleAfterLookup(t *testing.T) {
-	const fence = "egress: [{action: Deny, to: [{ipBlock: {cidr: 0.0.0.0/0}}], ports: [{port: 443}]}]"
+	const fence = "egress: [{action: Deny, to: [{ipBlock: {cidr: 0.0.0.0/0}}]}]"
 	tests := []struct{ spec, addr, name, want string }{
 		{fence, "10.88.0.2", "api.pay.example", "shop/p egress[0]"},
 		{"egress: [{action: Deny, to: [{ipBlock: {cidr: 203.0.113.0/24}}]}]", "10.88.0.2", "api.pay.example", ""}, // from a list of bogons
+		{"egress: [{action: Deny, ports: [{port: 443}]}]", "10.88.0.2", "api.pay.example", ""},                    // the call may have another port
 		{fence, "fd00::2", "api.pay.example", ""},
 		{fence, "10.88.0.2", "_ldap._tcp.corp.example", ""}, // no call follows
 		{"policyTypes: [Egress]", "10.88.0.2", "api.pay.example", ""},

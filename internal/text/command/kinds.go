@@ -3,7 +3,6 @@ package command
 import (
 	"fmt"
 	"strconv"
-	"strings"
 	"time"
 )
 
@@ -80,15 +79,6 @@ const lookup = "lookup"
 
 // Lookup returns the call that only resolves a name.
 func Lookup(client, name string) Call { return Call{Client: client, Server: name, Protocol: lookup} }
-
-// AfterLookup returns the call that most likely follows the lookup of a name: HTTPS for a host, and nothing but the
-// lookup for a service record or a reverse name.
-func AfterLookup(client, name string) Call {
-	if strings.Contains("."+name, "._") || strings.HasSuffix(name, ".arpa") {
-		return Lookup(client, name)
-	}
-	return Call{Client: client, Server: name, Protocol: "TCP", Port: 443}
-}
 
 // Allow allows a call at both ends.
 func Allow(c Call) Command { return of(kindAllow, c.args()...) }
