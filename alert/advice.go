@@ -6,16 +6,17 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/advice"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// explain returns the "bulkhead explain" command for an edge.
+// explain suggests the "bulkhead explain" command for an edge, and returns it.
 func (a *Alert) explain(k flow.Key) string {
 	protocol := strings.ToLower(k.Protocol.String())
 	call := command.Call{Client: k.Client.String(), Server: k.Server.String(), Protocol: protocol, Port: k.Port}
-	return command.Explain(call.Shown(a.show)).String()
+	return a.Suggest(command.Explain(call.Shown(a.show)), advice.Inspect)
 }
 
 // fixOf returns the addition to a policy that allows a connection at the end that isolates it. The text
@@ -36,7 +37,7 @@ func (a *Alert) fixOf(c *Case, k flow.Key, dir policy.Direction, side policy.Sid
 	}
 	where := "a policy that selects " + a.show(svc.String())
 	if side.Narrow != "" { // adding the rule to a policy for all pods would open all of them, so prefer one with a selector
-		where = "policy " + side.Narrow
+		where = "policy " + a.policyName(side.Narrow)
 	}
 	selector := peerYAML(peer, end, svc.Namespace)
 	if selector == "" || !k.Protocol.HasPorts() {

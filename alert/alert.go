@@ -6,6 +6,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/advice"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -73,7 +74,7 @@ type Party struct {
 	Addr     netip.Addr `json:"ip"`                 // IP address
 	Name     string     `json:"name,omitempty"`     // first DNS name that the client resolved to this address
 
-	DisplayName string `json:"displayName,omitempty"` // "project/name", if text for people uses that instead of service
+	DisplayName string `json:"displayName,omitempty"` // "project/name" or the name of a container, if text for people uses that instead of service
 	RunOf       string `json:"runOf,omitempty"`       // the job of which the client may be a single run, by its name
 
 	Process *flow.Process `json:"process,omitempty"` // first client process that opened a connection: command without arguments, pid, user, image and notInImage
@@ -110,12 +111,13 @@ type Alert struct {
 	known   bool   // the edge is in the baselines; copied to [Edge.Known]
 	until   string // the change that denied the connection; copied to [Edge.Until]
 	change  string // until, without the command that undoes the change; copied to [Edge.Change]
-	ruled   bool   // a Deny rule matches the connection
+	ruled   bool   // copied to [Edge.DeniedByRule]
 	repeat  bool   // only adds to the count of an event that was already reported; never starts a new alert
 
 	remedy remedy // the typed form of Advice; zero if it suggests no command, or the alert was decoded
 
 	quarantined bool // copied to [Edge.Quarantined]
+	nameMissed  bool // copied to [Edge.NameMissed]
 
 	sharedWith string // copied to [Edge.SharedWith]
 
@@ -144,6 +146,11 @@ type Details struct {
 	Changes   []string   `json:"changes,omitempty"`   // the changes of its network or programs that can be allowed for the service
 	Responses []Response `json:"responses,omitempty"` // automatic responses
 	Commands  []string   `json:"commands,omitempty"`  // those of the advice that allow, deny or show the alert, or quarantine its workloads
+
+	// each suggested command with its purpose and its calls or services, the narrowest remedy first
+	Advice []advice.Advice `json:"advice,omitempty"`
+
+	BeginsIncident bool `json:"beginsIncident,omitempty"` // alerts of other clients have its ID too
 
 	// the alert's own ID; set if ID is that of an incident that another service or an earlier alert started
 	ClientID string `json:"clientID,omitempty"`
@@ -181,11 +188,14 @@ type Edge struct {
 	Until       string `json:"until,omitempty"`       // the change that caused the denial, and the command to roll it back
 	Change      string `json:"change,omitempty"`      // that change without the command; the same on all nodes
 
-	Quarantined bool `json:"quarantined,omitempty"` // a quarantine blocked its latest connection
+	Quarantined  bool `json:"quarantined,omitempty"`  // a quarantine blocked its latest connection
+	DeniedByRule bool `json:"deniedByRule,omitempty"` // a Deny rule matched its latest connection
+	NameMissed   bool `json:"nameMissed,omitempty"`   // the client may have looked up the address while no daemon read the responses
+
+	DisplayName string `json:"displayName,omitempty"` // of server, as in client
 
 	Clients Addresses `json:"clients,omitempty"` // the first outside clients
 
-	ruled    bool      // a Deny rule matches it, so no command allows it
 	admitted Addresses // the addresses in Clients that the current policies allow
 	closed   bool      // the edge was allowed for a while and is denied again, but no connection has been denied yet
 

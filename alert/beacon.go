@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/bulkhead-firewall/bulkhead/internal/text/advice"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 )
@@ -112,6 +113,6 @@ func Beacon(c *Case, calls int, interval time.Duration) Alert {
 		"%s did not do this during learning", a.Client.name(), a.target(k), interval, calls, a.Client.service())
 	a.Reason = quote.Text(reason)
 	a.Advice = "identify the program; if this is expected (telemetry, a licence check), name that host in a rule: " +
-		command.Generate(a.Client.service()).String()
+		a.Suggest(command.Generate(a.Client.service()), advice.Inspect)
 	return a
 }

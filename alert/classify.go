@@ -29,6 +29,7 @@ type Case struct {
 	Answer     bool          // the datagram is a late reply to a request of its receiver
 	Elsewhere  bool          // the reply comes from a port or address that received no request
 	Expired    string        // recently expired DNS name of the server's address
+	NameMissed bool          // the client may have looked up the server's address while no daemon read the responses
 	OwnMAC     bool          // for frames: the source MAC is the workload's own
 	Configured bool          // for frames: the source address is configured on the workload's interface
 	NewHost    bool          // the client may call any host but rarely calls a new one, and the server is a new one

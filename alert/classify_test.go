@@ -298,8 +298,8 @@ func TestTamper(t *testing.T) {
 			"critical tamper shop/evil →  allow: in shop/evil-1: table inet evil was added before ours, by nft (pid 4121); Bulkhead's rules were not changed\n" +
 				"  find out what runs in shop/evil-1 with CAP_NET_ADMIN, and drop that capability"},
 		{Tampering{Time: morning, What: "the guard of shop/web-1 is gone", Table: "netdev bulkhead-veth1"},
-			"critical tamper node →  allow: on the node: the guard of shop/web-1 is gone; Bulkhead's rules are being restored [table netdev bulkhead-veth1]\n" +
-				"  find out what runs on the node with CAP_NET_ADMIN, and drop that capability"},
+			"critical tamper node →  allow: on node-a: the guard of shop/web-1 is gone; Bulkhead's rules are being restored [table netdev bulkhead-veth1]\n" +
+				"  find out what runs on node-a with CAP_NET_ADMIN, and drop that capability"},
 	}
 	for _, tt := range tests {
 		if got := line(tt.what.Alert("node-a")); got != tt.want {

@@ -208,7 +208,7 @@ func (s *Shared) valid() bool {
 	if s.Times == 0 && !s.Sent.IsZero() {
 		return false
 	}
-	return len(d.Edges) <= maxEdges && len(d.Frames) <= maxFrames
+	return len(d.Edges) <= maxEdges && len(d.Frames) <= maxFrames && len(d.Advice) <= maxOwnAdvice
 }
 
 // newRemoteAlert sanitizes an alert of another node, and restores the counts by reporting end.

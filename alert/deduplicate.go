@@ -217,7 +217,7 @@ func (r *entry) add(a Alert, from policy.Direction) {
 	if total.First.IsZero() { // the first event provides the fields; its counts and details are merged below
 		*total = a
 		total.Count = 0
-		total.Details = &Details{Cause: a.Details.Cause, Episode: a.Details.Episode, Scan: a.Details.Scan}
+		total.Details = &Details{Cause: a.Details.Cause, Episode: a.Details.Episode, Scan: a.Details.Scan, Advice: a.Details.Advice}
 		total.Details.FirstLetThrough, total.Details.LastLetThrough = a.events().letThrough()
 	}
 	d := total.Details

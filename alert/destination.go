@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 
+	"github.com/bulkhead-firewall/bulkhead/internal/text/advice"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 )
 
@@ -43,7 +44,7 @@ func newDestination(c *Case) Alert {
 	a.Kind = NewDestination
 	a.Severity = Medium
 	a.Reason = fmt.Sprintf("%s called %s for the first time; %s may call any external host (%s) but rarely calls a new one",
-		a.Client.name(), a.target(k), a.Client.service(), c.Decision.Egress.Rule)
-	a.Advice = "narrow that rule to the hosts that the service needs: " + command.Generate(a.Client.service()).String()
+		a.Client.name(), a.target(k), a.Client.service(), a.policyName(c.Decision.Egress.Rule))
+	a.Advice = "narrow that rule to the hosts that the service needs: " + a.Suggest(command.Generate(a.Client.service()), advice.Inspect)
 	return a
 }

@@ -132,10 +132,12 @@ func edgeOf(a *Alert) Edge {
 		Until:    a.until,
 		Change:   a.change,
 		Process:  a.Client.Process,
-		ruled:    a.ruled,
 	}
 	e.SharedWith = a.sharedWith
 	e.Quarantined = a.quarantined
+	e.DeniedByRule = a.ruled
+	e.NameMissed = a.nameMissed
+	e.DisplayName = a.Server.DisplayName
 	if e.Server == "world" && a.Server.Addr.IsValid() {
 		e.Server = a.Server.Addr.String()
 	}

@@ -59,6 +59,16 @@ func (a *Alert) incident(origins map[string]origin) string {
 	return id
 }
 
+// beginsIncident reports whether the alerts of other clients get the ID of this one.
+func (a *Alert) beginsIncident(origins map[string]origin) bool {
+	for _, o := range origins {
+		if o.id == a.ID {
+			return true
+		}
+	}
+	return false
+}
+
 // markCoveredLocked marks pending connection alerts as sent if the lateral-movement alert already includes all their unsent
 // edges.
 func (f *Folder) markCoveredLocked(chain *Alert, now time.Time) {

@@ -118,7 +118,7 @@ func (j *Judge) reachLocked(workload string, in *arrival) {
 	j.reached[workload] = in
 }
 
-func targetName(e Edge) string { return serverName(e) + " on " + flow.PortName(e.Protocol, e.Port) }
+func targetName(e Edge) string { return shownServer(e) + " on " + flow.PortName(e.Protocol, e.Port) }
 
 // lateral returns the alert for a chain. a is the alert for its last connection.
 func lateral(from Party, path []Edge, a *Alert) Alert {
@@ -126,7 +126,7 @@ func lateral(from Party, path []Edge, a *Alert) Alert {
 		Kind:     LateralMovement,
 		Severity: High,
 		Client:   from,
-		Server:   Party{Service: path[0].Server},
+		Server:   Party{Service: path[0].Server, DisplayName: path[0].DisplayName},
 		Protocol: path[0].Protocol,
 		Port:     path[0].Port,
 		Verdict:  a.Verdict,

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/advice"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -52,6 +53,7 @@ func (l Lookup) Alert(node string) Alert {
 		a.foldKey = "quarantine" // whatever the name is, because none can be allowed
 		a.Reason = fmt.Sprintf("%s is in quarantine, and looks up names such as %s: %s", client, l.Name, outcome)
 		a.Advice = quarantineAdvice()
+		a.Suggest(command.Quarantines(), advice.Inspect)
 	case l.Domain != "":
 		if l.Stopped {
 			a.Severity = High
@@ -59,23 +61,32 @@ func (l Lookup) Alert(node string) Alert {
 		a.foldKey = l.Domain + " " + outcome
 		a.Reason = fmt.Sprintf("%s looks up many names under %s that policy denies, such as %s: %s",
 			client, l.Domain, l.Name, outcome)
-		a.Advice += "; if this is expected, add *." + l.Domain + " to spec.lookups.names of " + l.Policy
+		a.Advice += "; if this is expected, add *." + l.Domain + " to spec.lookups.names of " + a.policyName(l.Policy)
 	case l.Name == "":
 		a.Reason = fmt.Sprintf("%s sends DNS queries that are malformed or too long for the filter: %s", client, outcome)
 	default:
 		a.Server.Name = l.Name
 		a.Reason = fmt.Sprintf("%s looks up %s, which policy denies: %s", client, l.Name, outcome)
-		if a.ruled = l.Rule != ""; a.ruled {
-			a.Advice = "if this is expected, first edit the rule " + l.Rule + ", which denies calls to it"
+		if l.Rule != "" {
+			explain := a.Suggest(command.Explain(a.LookupCall().Shown(a.show)), advice.Inspect)
+			a.Advice = fmt.Sprintf("if this is expected, first edit the rule %s, which denies calls to it; details: %s", a.policyName(l.Rule), explain)
 			break
 		}
-		a.Advice = "if this is expected: " + command.Allow(a.LookupCall().Shown(a.show)).String() +
-			"; if policy also denies the call that follows, that raises an alert with its port"
+		a.adviseLookup()
 		if len(l.Searched) > 0 {
 			a.Advice = "if it is short for " + strings.Join(l.Searched, " or ") + ", allow that name; otherwise, " + a.Advice
 		}
 	}
 	return a
+}
+
+// adviseLookup suggests allowing only the lookup, because nothing shows the port of the call that would follow.
+func (a *Alert) adviseLookup() {
+	lookup := a.LookupCall()
+	allow := command.Allow(lookup.Shown(a.show)).String()
+	call := advice.Call{Client: lookup.Client, Server: lookup.Server, Protocol: lookup.Protocol}
+	a.addAdvice(advice.Advice{Command: allow, Purpose: advice.Allow, Calls: []advice.Call{call}})
+	a.Advice = "if this is expected: " + allow + "; if policy also denies the call that follows, that raises an alert with its port"
 }
 
 // LookupCall returns the lookup in an alert of kind [DeniedLookup]. It has no port, because the call was never made.

@@ -39,6 +39,7 @@ func (a *Alert) mergeEvent(o *Alert) {
 		d.Sweep = true
 		a.Server = o.Server
 		a.Advice = o.Advice
+		d.Advice = o.Details.Advice
 	}
 	d.Version = cmp.Or(o.Details.Version, d.Version)
 }
@@ -110,6 +111,8 @@ func (e *Edge) merge(o Edge) {
 	e.FirstLetThrough, e.LastLetThrough = e.events().with(o.events()).letThrough()
 	if o.Last.After(e.Last) {
 		e.Quarantined = o.Quarantined
+		e.DeniedByRule = o.DeniedByRule
+		e.NameMissed = o.NameMissed
 	}
 	e.First = ordered.Earlier(e.First, o.First)
 	e.Last = ordered.Later(e.Last, o.Last)

@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/bulkhead-firewall/bulkhead/flow"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/advice"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 )
 
@@ -26,6 +27,6 @@ func Mismatch(c *Case, was, now string) Alert {
 	a.foldKey = "protocol of " + k.String()
 	a.Reason = fmt.Sprintf("%s uses %s with %s, where %s previously always used %s", a.Client.name(), now, a.target(k), a.Client.service(), was)
 	a.Advice = fmt.Sprintf("identify the program; if the service was replaced intentionally: %s",
-		command.AckAlert(idOf(actor(&a))))
+		a.Suggest(command.AckAlert(idOf(actor(&a))), advice.Record))
 	return a
 }

@@ -100,6 +100,7 @@ func (f *Folder) mergedLocked(keys []string, lead string) (out Alert) {
 
 // finalize returns an alert in its final form, with the ID of its incident.
 func finalize(a Alert, origins map[string]origin) Alert {
+	a.Details.BeginsIncident = a.beginsIncident(origins)
 	a = a.forDelivery()
 	if a.Time.After(a.Details.Acked) { // the alert was sent again after it was acknowledged
 		a.Details.Acked = time.Time{}

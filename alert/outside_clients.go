@@ -12,7 +12,7 @@ import (
 // maxOutsideClients limits the addresses that one edge records.
 const maxOutsideClients = 32
 
-// clientPrefix begins a subject that selects an outside client.
+// clientPrefix begins a subject that selects a client: an outside address, or one service of an incident.
 const clientPrefix = "from:"
 
 func clientSubject(a netip.Addr) string { return clientPrefix + a.String() }
@@ -59,7 +59,16 @@ func (e Edge) byClient(subjects []string) (out []Edge) {
 	return out
 }
 
-func isClientSubject(s string) bool { return strings.HasPrefix(s, clientPrefix) }
+// isClientSubject reports whether a subject selects an outside client.
+func isClientSubject(s string) bool {
+	client, found := strings.CutPrefix(s, clientPrefix)
+	_, err := netip.ParseAddr(client)
+	return found && err == nil
+}
+
+func isServiceSubject(s string) bool {
+	return strings.HasPrefix(s, clientPrefix) && !isClientSubject(s)
+}
 
 // outsideClients names or counts the outside clients of edges.
 func outsideClients(edges []Edge) string {

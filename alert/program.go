@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/bulkhead-firewall/bulkhead/flow"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/advice"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/program"
 )
@@ -36,6 +37,11 @@ func (a *Alert) explainProgram() {
 	a.Title += "; the program was not in the image"
 	a.Reason += "; the calling program " + program.Why(a.Client.Process.NotInImage)
 	if slices.Contains(a.Details.Changes, program.Usual) {
-		a.Advice += "; to accept only that the service runs such programs: " + command.AllowAlert(a.ID, program.Subject).String()
+		subjects := []string{program.Subject}
+		if a.Details.BeginsIncident {
+			subjects = append(subjects, clientPrefix+a.Client.service())
+		}
+		accept := a.Suggest(command.AllowAlert(a.ID, subjects...), advice.Record, a.Client.Service)
+		a.Advice += "; to accept only that the service runs such programs: " + accept
 	}
 }

@@ -3,6 +3,7 @@ package alert
 import (
 	"slices"
 
+	"github.com/bulkhead-firewall/bulkhead/internal/text/advice"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 )
 
@@ -31,6 +32,6 @@ func (a *Alert) adviseQuarantine() {
 	if a.Advice != "" {
 		a.Advice += "; "
 	}
-	a.Advice += "to cut it off: " + cut.String()
+	a.Advice += "to cut it off: " + a.Suggest(cut, advice.Quarantine, a.Client.Service)
 	a.Details.Commands = command.Collect(a.Details.Commands, cut)
 }

@@ -8,7 +8,6 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
-	"github.com/bulkhead-firewall/bulkhead/internal/directory"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/count"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -32,41 +31,6 @@ func partyOf(p identity.Peer, e flow.End) Party {
 		out.DisplayName = displayName(w)
 	}
 	return out
-}
-
-// name returns the most specific name of a party: its workload, its outside address, or its service.
-func (p Party) name() string {
-	switch {
-	case p.Workload != "" && p.DisplayName != "": // a container of a project has the name that its engine shows
-		return path.Base(p.Workload)
-	case p.Workload != "":
-		return p.Workload
-	case p.Service == "world" && p.Addr.IsValid():
-		return p.Addr.String()
-	}
-	return p.service()
-}
-
-// service returns the display name of the party's service.
-func (p Party) service() string { return cmp.Or(p.DisplayName, p.Service) }
-
-// displayName returns [Party.DisplayName] for a workload.
-func displayName(w *identity.Workload) string {
-	if name := directory.ServiceName(w); name != w.Service.String() {
-		return name
-	}
-	return ""
-}
-
-// show returns the display name of the alert's client or server, and any other name unchanged.
-func (a *Alert) show(end string) string {
-	switch end {
-	case a.Client.Service:
-		return a.Client.service()
-	case a.Server.Service:
-		return a.Server.service()
-	}
-	return end
 }
 
 // connection returns an alert with the fields that all alerts about a connection share.
@@ -97,6 +61,7 @@ func connection(c *Case) (Alert, flow.Key) {
 		if len(c.Names) > 0 {
 			a.Server.Name = c.Names[0]
 		}
+		a.nameMissed = c.NameMissed
 	}
 	return a, k
 }
@@ -150,8 +115,8 @@ func (a *Alert) explainDenial(c *Case, k flow.Key) {
 	if c.Expired != "" && !flow.IsMetadata(k.Server) {
 		// The alert stays about the address, because allowing the name again would change nothing.
 		a.Severity = Low
-		a.Reason = fmt.Sprintf("%s: policy allows the address only as %s, and this workload has not looked that name up, "+
-			"or its DNS response has expired or arrived while the daemon was down", attempt(), c.Expired)
+		a.Reason = fmt.Sprintf("%s: policy allows the address only as %s, and this %s has not looked that name up, "+
+			"or its DNS response has expired or arrived while the daemon was down", attempt(), c.Expired, a.choose("workload", "container"))
 		a.setRemedy(remedy{intro: "make the program resolve the name before it connects; to allow the address instead: ", allow: true})
 		return
 	}
@@ -162,8 +127,9 @@ func (a *Alert) explainDenial(c *Case, k flow.Key) {
 		return
 	}
 	a.Breaks, a.Violated = violation(side)
-	a.Reason = attempt() + ": " + side.Reason
-	if side.Note != "" && !strings.Contains(side.Reason, side.Note) {
+	cause := a.denialCause(dir, side)
+	a.Reason = attempt() + ": " + cause
+	if side.Note != "" && !strings.Contains(cause, side.Note) {
 		a.Reason += "; policy note: " + side.Note
 	}
 	if side.Severity != "" {
@@ -178,7 +144,7 @@ func (a *Alert) explainDenial(c *Case, k flow.Key) {
 	// A Deny rule at the other end also defeats the command that allows the call.
 	for _, end := range []policy.SideDecision{side, c.Decision.Egress, c.Decision.Ingress} {
 		if a.ruled = end.Rule != "" && end.Verdict != policy.Allow; a.ruled {
-			a.Advice = fmt.Sprintf("if this is expected, narrow rule %s, which denies it; details: %s", end.Rule, a.explain(k))
+			a.Advice = fmt.Sprintf("if this is expected, narrow rule %s, which denies it; details: %s", a.policyName(end.Rule), a.explain(k))
 			return
 		}
 	}
@@ -237,8 +203,9 @@ func newEdge(c *Case) Alert {
 	a.Reason = fmt.Sprintf("%s called %s, which %s never did during learning; no policy denies it and it was let through",
 		a.Client.name(), a.target(k), a.Client.service())
 	if k.Client.Kind != identity.Pod || c.Baseline != k.Client.Service {
-		a.Reason = fmt.Sprintf("%s called %s, which no workload of %s did while %s was learning; "+
-			"no policy denies it and it was let through", a.Client.name(), a.target(k), a.show(k.Client.String()), a.show(c.Baseline.String()))
+		a.Reason = fmt.Sprintf("%s called %s, which no %s of %s did while %s was learning; "+
+			"no policy denies it and it was let through", a.Client.name(), a.target(k), a.choose("workload", "container"),
+			a.show(k.Client.String()), a.show(c.Baseline.String()))
 	}
 	a.setRemedy(remedy{intro: "if this is expected: ", allow: true, block: true})
 	return a

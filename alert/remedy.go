@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/bulkhead-firewall/bulkhead/internal/directory"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/advice"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -79,12 +80,19 @@ func (a *Alert) currentRemedy() remedy {
 		return remedy{intro: quarantineAdvice()}
 	}
 	edges := a.Details.Edges
-	currentEdges := len(a.Details.decidable())
+	currentEdges := len(a.Details.offered())
 	obstacle := a.remedy.obstacle
 	block := !a.isOutage() && obstacle == ""
 	fix := cmp.Or(a.Fix, legacyFix(a.Advice))
-	anyRuled := slices.ContainsFunc(a.Details.current(), func(e Edge) bool { return e.ruled })
+	anyRuled := slices.ContainsFunc(a.Details.current(), func(e Edge) bool { return e.DeniedByRule })
+	noneOffered := len(edges) > 0 && currentEdges == 0
 	switch {
+	case noneOffered && !anyRuled:
+		return remedy{intro: missedNameAdvice}
+	case noneOffered && len(edges) == 1 && fix == "" && !a.firstRemedy(a.ID).allow: // that advice names the rule
+		return a.firstRemedy(a.ID)
+	case noneOffered:
+		return remedy{intro: "if this is expected, first narrow the Deny rules that block it"}
 	case currentEdges > maxListedSubjects, anyRuled && aggregatesSeveral(edges):
 		return remedy{intro: "to check them, and allow the expected ones: ", show: true}
 	case currentEdges > 1:
@@ -99,17 +107,22 @@ func (a *Alert) currentRemedy() remedy {
 	return a.firstRemedy(a.ID)
 }
 
+// missedNameAdvice is for a call to an address whose name may be unknown. A rule for the address would stop working when
+// the name gets another one, and would allow whoever has the address then.
+const missedNameAdvice = "the client may have looked this address up while the daemon was down, so its name is not known; " +
+	"restart the client, or wait until it looks the name up again; if policy still denies the call then, the alert says what to allow"
+
 // currentCommands returns the commands of [Alert.currentAdvice] that are about the alert itself.
 func (a *Alert) currentCommands() (out []string) {
 	if a.lookupSubject() != "" {
-		if a.ruled {
+		if !slices.ContainsFunc(a.Details.Advice, func(x advice.Advice) bool { return x.Purpose == advice.Allow }) {
 			return nil
 		}
 		return command.Collect(nil, command.Allow(a.LookupCall()))
 	}
 
 	r := a.currentRemedy()
-	allow, deny := decisions(a.ID, a.Subjects())
+	allow, deny := decisions(a.ID, a.firstChoice())
 	if r.allow {
 		out = command.Collect(out, allow)
 	}
@@ -124,20 +137,20 @@ func (a *Alert) currentCommands() (out []string) {
 
 // currentAdvice returns the advice for delivery. It begins with the change that denied the connections, if there is one.
 func (a *Alert) currentAdvice() string {
-	advice := a.currentRemedy().format(a.ID, a.Subjects())
-	if job := a.Client.RunOf; job != "" && !strings.Contains(advice, directory.RunAdvice(job)) { // a decoded alert has it
-		advice = directory.RunWarning("the client", job) + "; " + advice
+	text := a.currentRemedy().format(a.ID, a.shownSubjects(a.firstChoice()))
+	if job := a.Client.RunOf; job != "" && !strings.Contains(text, directory.RunAdvice(job)) { // a decoded alert has it
+		text = directory.RunWarning("the client", job) + "; " + text
 	}
 	affected, change := a.Details.latestChange()
 	if affected == 0 {
-		return advice
+		return text
 	}
 	began := "passed until"
 	if a.Verdict != policy.Deny { // the connection is only reported, not blocked
 		began = "reported since"
 	}
 	if affected == len(a.Details.current()) {
-		return fmt.Sprintf("%s %s; %s", began, change, advice)
+		return fmt.Sprintf("%s %s; %s", began, change, text)
 	}
-	return fmt.Sprintf("%d of them %s %s; %s", affected, began, change, advice)
+	return fmt.Sprintf("%d of them %s %s; %s", affected, began, change, text)
 }

@@ -1,6 +1,7 @@
 package alert
 
 import (
+	"cmp"
 	"fmt"
 	"hash/maphash"
 	"math"
@@ -11,6 +12,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/advice"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -262,7 +264,7 @@ func (s *suspect) alert(a *Alert, nodes []string) Alert {
 	case s.ports == 1:
 		targets = ports[0] + " of " + servers[0]
 	case len(servers) > 1 && len(ports) == 1:
-		targets = fmt.Sprintf("%s of %d workloads", ports[0], s.ports)
+		targets = fmt.Sprintf("%s of %d %ss", ports[0], s.ports, a.choose("workload", "container"))
 	case len(servers) > 1:
 		targets = fmt.Sprintf("%d ports of %d services", s.ports, len(servers))
 	}
@@ -275,15 +277,15 @@ func (s *suspect) alert(a *Alert, nodes []string) Alert {
 		out.Reason += "; it also scanned " + strings.Join(nodes, ", ")
 	}
 	out.Advice = "find out what runs in " + a.Client.name() + "; to list its attempts: " +
-		command.Flows(a.Client.service()).String()
+		out.Suggest(command.Flows(a.Client.service()), advice.Inspect)
 	return out
 }
 
 // distinctServersAndPorts returns the names of the servers and of the ports in s.closed, without duplicates.
 func (s *suspect) distinctServersAndPorts() (servers, ports []string) {
 	for _, e := range s.closed {
-		if !slices.Contains(servers, e.Server) {
-			servers = append(servers, e.Server)
+		if server := cmp.Or(e.DisplayName, e.Server); !slices.Contains(servers, server) {
+			servers = append(servers, server)
 		}
 		if port := flow.PortName(e.Protocol, e.Port); !slices.Contains(ports, port) {
 			ports = append(ports, port)

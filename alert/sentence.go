@@ -36,11 +36,19 @@ func (a Alert) forDelivery() Alert {
 			a.Reason = cmp.Or(current[0].Reason, a.Reason)
 		}
 	}
+	if a.lookupSubject() != "" && len(a.Details.Advice) == 0 { // an earlier release has guessed a port
+		a.adviseLookup()
+	}
+
+	a.adviseDecisions()
 	a.Details.Commands = a.currentCommands()
 	a.Advice = a.currentAdvice()
-	a.adviseQuarantine()
+	if len(a.Details.Edges) > 0 && a.Details.Edges[0].NameMissed {
+		a.Fix = "" // it is a rule for the address
+	}
 	a.Title = TitleOf(&a)
 	a.explainProgram()
+	a.adviseQuarantine()
 	return a
 }
 
@@ -68,7 +76,7 @@ func summaryReason(a *Alert) string {
 	edges := a.Details.current()
 	list := listEdges(a, edges)
 	since := a.First.Local().Format("15:04 MST")
-	client := strings.TrimSpace(a.Client.Service + " " + a.Details.Version)
+	client := strings.TrimSpace(a.Client.service() + " " + a.Details.Version)
 	outcome := summaryOutcome(a, edges)
 	switch {
 	case a.Kind == NewDestination:
@@ -76,7 +84,7 @@ func summaryReason(a *Alert) string {
 			client, len(edges), since, list)
 	case a.Client.Service == "world":
 		ports := count.Of(len(edges), "port", "ports")
-		return fmt.Sprintf("%s tried %s of %s since %s: %s; %s", outsideClients(edges), ports, a.Server.Service, since, list, outcome)
+		return fmt.Sprintf("%s tried %s of %s since %s: %s; %s", outsideClients(edges), ports, a.Server.service(), since, list, outcome)
 	case slices.ContainsFunc(edges, func(e Edge) bool { return e.Known }):
 		return fmt.Sprintf("%s makes %d calls that policy denies since %s: %s; %s", client, len(edges), since, list, outcome)
 	}
@@ -89,7 +97,7 @@ func listEdges(a *Alert, edges []Edge) string {
 	for _, e := range edges {
 		name := flow.PortName(e.Protocol, e.Port)
 		if a.Client.Service != "world" {
-			name = fmt.Sprintf("%s on %s", serverName(e), name)
+			name = fmt.Sprintf("%s on %s", shownServer(e), name)
 		}
 		names = append(names, name)
 	}
@@ -127,3 +135,6 @@ func summaryOutcome(a *Alert, edges []Edge) string {
 }
 
 func serverName(e Edge) string { return cmp.Or(e.Name, e.Server) }
+
+// shownServer is like serverName, for text that people read.
+func shownServer(e Edge) string { return cmp.Or(e.Name, e.DisplayName, e.Server) }

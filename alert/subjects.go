@@ -3,7 +3,9 @@ package alert
 import (
 	"fmt"
 	"slices"
+	"strings"
 
+	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/program"
 )
 
@@ -28,22 +30,31 @@ func (a *Alert) Subjects() (out []string) {
 			add(clientSubject(edges[0].deniedClients()[0]))
 		}
 	}
+	for _, subject := range a.otherSubjects() {
+		add(subject)
+	}
+	return out
+}
+
+// otherSubjects returns the subjects that are no connections.
+func (a *Alert) otherSubjects() (out []string) {
 	if name := a.lookupSubject(); name != "" {
-		add(name)
+		out = append(out, name)
 	}
 	for _, f := range a.Details.Frames {
 		if f.Kind != OtherFrame {
-			add(f.subject())
+			out = command.Merge(out, f.subject())
 		}
 	}
 	for _, change := range a.Details.Changes {
-		add(changeSubject(change))
+		out = command.Merge(out, changeSubject(change))
 	}
 	return out
 }
 
 // Only returns a copy of the alert with just the named subjects. The name of a server stands for all of its ports.
-// Each edge of the copy has at most one outside client.
+// Each edge of the copy has at most one outside client. A subject such as "from:shop/web" leaves nothing of the alerts of
+// other clients.
 func (a *Alert) Only(subjects ...string) Alert {
 	if a.Details == nil {
 		return *a
@@ -52,8 +63,13 @@ func (a *Alert) Only(subjects ...string) Alert {
 	// Subjects that name only clients select those clients on every edge.
 	onlyClients := len(subjects) > 0
 	for _, s := range subjects {
-		onlyClients = onlyClients && isClientSubject(s)
+		onlyClients = onlyClients && strings.HasPrefix(s, clientPrefix)
 	}
+	isOwn := named(clientPrefix+a.Client.Service) || named(clientPrefix+a.Client.service())
+	if !isOwn && slices.ContainsFunc(subjects, isServiceSubject) {
+		subjects, onlyClients = nil, false
+	}
+
 	out := a.clone()
 	if name := a.lookupSubject(); name != "" && !named(name) {
 		out.Server.Name = ""

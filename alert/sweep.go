@@ -8,6 +8,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/advice"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/count"
 	"github.com/bulkhead-firewall/bulkhead/policy"
@@ -114,7 +115,8 @@ func (s *sweep) alert(latest *Alert) Alert {
 	}
 	a.Reason = fmt.Sprintf("%s tried %d ports of %s in %s that it never used before; %s", a.Client.name(), a.Ports,
 		count.Of(len(services), "service", "services"), count.Of(len(namespaces), "namespace", "namespaces"), outcome)
-	a.Advice = fmt.Sprintf("find out what runs in %s; to list its attempts: %s", a.Client.name(), command.Review(a.Client.service()))
+	review := a.Suggest(command.Review(a.Client.service()), advice.Inspect)
+	a.Advice = fmt.Sprintf("find out what runs in %s; to list its attempts: %s", a.Client.name(), review)
 	return a
 }
 

@@ -39,10 +39,10 @@ func (t Tampering) Alert(node string) Alert {
 		Client:   Party{Service: "node"},
 		Verdict:  policy.Allow,
 	}
-	where := "on the node"
+	where := "on " + node
 	if w := t.Workload; w != nil {
 		a.Client = workloadParty(w)
-		where = "in " + a.Client.Workload
+		where = "in " + a.Client.name()
 	}
 	a.Reason = where + ": " + t.What
 	a.foldKey = t.What // omit the pod and the process, so that a script that runs many processes raises one alert

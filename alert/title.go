@@ -45,7 +45,7 @@ func TitleOf(a *Alert) string {
 	if edgeCount == 1 && len(a.Details.Edges) > 1 {
 		// Only one of several edges is still denied. The alert's own fields describe the first edge, which may be another one.
 		e := current[0]
-		return fmt.Sprintf("%s → %s %s: %s", client, serverName(e), flow.PortName(e.Protocol, e.Port), outcome)
+		return fmt.Sprintf("%s → %s %s: %s", client, shownServer(e), flow.PortName(e.Protocol, e.Port), outcome)
 	}
 	server := a.Server.service()
 	if a.Server.Name != "" {

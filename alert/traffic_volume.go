@@ -124,7 +124,7 @@ func (s Sent) Alert(node string) Alert {
 		a.Client.name(), size(s.Bytes), s.Span.Round(time.Second), a.Client.service(), size(s.Usual))
 	var peers []string
 	for _, e := range s.Peers[:min(len(s.Peers), maxNamed)] {
-		peers = append(peers, fmt.Sprintf("%s %s/%d", serverName(e), e.Protocol, e.Port))
+		peers = append(peers, fmt.Sprintf("%s %s/%d", shownServer(e), e.Protocol, e.Port))
 	}
 	if len(peers) > 0 {
 		a.Server = Party{Service: s.Peers[0].Server}

@@ -3,6 +3,7 @@ package alert
 import (
 	"fmt"
 
+	"github.com/bulkhead-firewall/bulkhead/internal/directory"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -25,12 +26,14 @@ func sharedAddress(c *Case) Alert {
 // nodeCall returns the alert for an unusual call that only the built-in rule for the node allows.
 func nodeCall(c *Case) Alert {
 	a := newEdge(c)
-	client := "the node, or a container in its network,"
+	node := a.choose("node", directory.Host)
+	client := "the " + node + ", or a container in its network,"
 	if p := c.Process; p != nil && p.Container != "" {
 		client = "the host-network container " + p.Container
 	}
 	a.Reason = fmt.Sprintf("%s called %s, a port that is neither learned nor a declared probe; allowNode let it through",
 		client, a.target(keyOfCase(c)))
-	a.setRemedy(remedy{obstacle: "policies apply to the node only after the step protect --close-node", intro: "if this is expected: ", allow: true})
+	obstacle := "policies apply to the " + node + " only after the step protect --close-node"
+	a.setRemedy(remedy{obstacle: obstacle, intro: "if this is expected: ", allow: true})
 	return a
 }

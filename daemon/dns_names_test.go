@@ -328,7 +328,24 @@ func TestNameResolvedWhileDown(t *testing.T) {
 		if a.Server.Addr == api || a.Server.Addr == resolved {
 			t.Errorf("alert %+v", a)
 		}
+
+		// The daemon cannot tell this address from that of a name which it has missed.
+		if a.Fix != "" || len(a.Details.Advice)+len(a.Details.Commands) > 0 || !strings.Contains(a.Advice, "restart the client") {
+			t.Errorf("got the advice %q, %+v and the fix %q, want no rule for the address", a.Advice, a.Details.Advice, a.Fix)
+		}
 	}
+
+	// A workload that began after the daemon has missed no response.
+	if o.client(d, "web-3").reaches(mustAddr("203.0.113.11"), 8080) == nil {
+		t.Error("the address is open for a new workload")
+	}
+	eventually(t, "the advice for the address", func() error {
+		raw, err := d.client.Alerts(t.Context(), string(alert.DeniedBy), 0)
+		if text := fmt.Sprintf("%s", raw); err != nil || !strings.Contains(text, " 203.0.113.11:TCP/8080") {
+			return fmt.Errorf("got %s, %v", text, err)
+		}
+		return nil
+	})
 }
 
 // TestNameClosedMeanwhile: an address that a workload knows by name, and that the kernel closed while no daemon ran, is

@@ -39,6 +39,7 @@ func (m *Message) shortened() *Message {
 	out, d := *m, *m.Details
 	d.Edges, d.Frames = d.Edges[:len(d.Edges)/2], d.Frames[:len(d.Frames)/2]
 	d.More += len(m.Details.Edges) - len(d.Edges)
+	d.Advice = nil // it lists the connections again
 	out.Details = &d
 	return &out
 }

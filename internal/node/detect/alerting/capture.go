@@ -32,7 +32,7 @@ func (am *Manager) capture(r *activeResponse, w dataplane.Workload, preview bool
 	dir := am.captureDir()
 	path := filepath.Join(dir, captureName(r.Began, r.Alert, w.ID()))
 	if preview {
-		return fmt.Sprintf("packets of %s would go to %s", w, path), false, nil
+		return fmt.Sprintf("packets of %s would go to %s", am.nameOf(w), path), false, nil
 	}
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return "", false, err
@@ -48,7 +48,7 @@ func (am *Manager) capture(r *activeResponse, w dataplane.Workload, preview bool
 		frames, err := capture.ToFile(ctx, hostIndex, path, comment, maxCapture)
 		am.log.Info("capture ended", "workload", comment, "file", path, "count", frames, "err", err)
 	})
-	return fmt.Sprintf("packets of %s go to %s, %d MiB at most,", w, path, maxCapture>>20), true, nil
+	return fmt.Sprintf("packets of %s go to %s, %d MiB at most,", am.nameOf(w), path, maxCapture>>20), true, nil
 }
 
 // makeRoom removes the oldest files. Their names begin with a timestamp.

@@ -11,6 +11,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/alert"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/desired"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/advice"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -34,6 +35,7 @@ type lastChange struct {
 	objects        string                 // the sort of objects that changed in the Kubernetes API; empty for a generation
 	name           string                 // the same on all nodes
 	undo           string                 // how to undo the change on this node, starting with a separator; empty if no command can
+	number         uint64                 // that "bulkhead undo" takes on this node; 0 if undo has none
 	alertIDs       func() map[string]bool // returns the IDs of all alerts; the first call's result is cached
 }
 
@@ -51,6 +53,9 @@ func (am *Manager) RememberChange(p *desired.Plan) {
 		alertIDs:       sync.OnceValue(am.alertIDs),
 	}
 	c.objects, c.name, c.undo = am.describeChange(p, now)
+	if g := p.Change.Generation; g != nil && c.undo != "" {
+		c.number = g.Number
+	}
 	if len(older) > 0 && c.continues(older[0]) {
 		c = *older[0]
 		older = older[1:]
@@ -94,6 +99,23 @@ func (c *lastChange) until() string {
 		return c.name
 	}
 	return c.name + alert.ToUndo + c.undo + ")"
+}
+
+// adviseUndo adds the command that undoes the change to an alert whose connections it still denies. Only a quarantine is a
+// wider remedy.
+func (c *lastChange) adviseUndo(a *alert.Alert) {
+	isCut := func(e alert.Edge) bool { return e.Until != "" && e.Passed.IsZero() && e.BeganBy() == c.name }
+	if c.number == 0 || !slices.ContainsFunc(a.Details.Edges, isCut) {
+		return
+	}
+
+	list := a.Details.Advice
+	at := slices.IndexFunc(list, func(x advice.Advice) bool { return x.Purpose == advice.Quarantine })
+	if at < 0 {
+		at = len(list)
+	}
+	undo := advice.Advice{Command: command.Undo(c.number).String(), Purpose: advice.Undo, Change: c.number}
+	a.Details.Advice = slices.Concat(list[:at], []advice.Advice{undo}, list[at:])
 }
 
 // recentChanges returns the remembered changes, newest first.

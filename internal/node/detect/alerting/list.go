@@ -11,12 +11,19 @@ import (
 // alertsOf lists the newest alerts of a kind. An empty kind matches all, and a zero limit means no limit.
 func (am *Manager) alertsOf(kind string, limit int) []alert.Alert {
 	untilByChange := map[string]string{}
-	for _, c := range am.recentChanges() {
+	changes := am.recentChanges()
+	for _, c := range changes {
 		untilByChange[c.name] = c.until()
 	}
 	list := am.alerts.List.ListOfKind(alert.Kind(kind), untilByChange)
 	if limit > 0 && limit < len(list) {
 		list = list[len(list)-limit:]
+	}
+
+	for i := range list {
+		for _, c := range changes {
+			c.adviseUndo(&list[i])
+		}
 	}
 	return list
 }

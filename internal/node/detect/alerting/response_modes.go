@@ -151,18 +151,20 @@ func (am *Manager) raiseMode(ctx context.Context, rule *config.Response, service
 	}
 
 	const maxListed = 3
+	words := directory.WordsOf(am.index.View())
+	name := words.Service(service)
 	switch held, err := am.hooks.ApplyJudged(ctx, desired.OwnChange{Cause: desired.CauseMode, Edit: edit, Intent: intent, DryRun: rule.Preview}); {
 	case errors.Is(err, desired.ErrSkip):
 		return skipped, nil
 	case err != nil:
 		return "", err
 	case len(held) > 0:
-		return fmt.Sprintf("%s stays in mode %s: enforce would %s", service, am.desired.Snapshot().Modes.Of(service),
-			impact.Enumerate(held, directory.WordsOf(am.index.View()).End, maxListed)), nil
+		return fmt.Sprintf("%s stays in mode %s: enforce would %s", name, am.desired.Snapshot().Modes.Of(service),
+			impact.Enumerate(held, words.End, maxListed)), nil
 	case rule.Preview:
-		return fmt.Sprint(service, " would get mode enforce"), nil
+		return fmt.Sprint(name, " would get mode enforce"), nil
 	}
-	return fmt.Sprintf("%s is in mode enforce until %s; %s ends it", service, r.Until.Local().Format("Jan _2 15:04:05"), command.AckAlert(a.ID)), nil
+	return fmt.Sprintf("%s is in mode enforce until %s; %s ends it", name, r.Until.Local().Format("Jan _2 15:04:05"), command.AckAlert(a.ID)), nil
 }
 
 // reasonToSkip returns why a service needs no response or can get none, or "".

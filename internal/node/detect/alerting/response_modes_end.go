@@ -9,6 +9,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/alert"
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/directory"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/desired"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/config"
@@ -79,9 +80,10 @@ func (am *Manager) recordEnd(r state.Response, list []alert.Alert) {
 	if i := slices.IndexFunc(list, responded); i >= 0 {
 		kind = list[i].Kind
 	}
-	text := fmt.Sprintf("%s is in mode %s again", r.Service, am.desired.Snapshot().Modes.Of(r.Service))
+	name := directory.WordsOf(am.index.View()).Service(r.Service)
+	text := fmt.Sprintf("%s is in mode %s again", name, am.desired.Snapshot().Modes.Of(r.Service))
 	if am.desired.Snapshot().Modes.Of(r.Service) == policy.Enforce {
-		text = fmt.Sprint("the response has ended, and ", r.Service, " stays in mode enforce")
+		text = fmt.Sprint("the response has ended, and ", name, " stays in mode enforce")
 	}
 	am.recordResponse(r.Alert, kind, text)
 }

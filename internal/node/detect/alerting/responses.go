@@ -10,6 +10,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/alert"
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/directory"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/dataplane"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/config"
@@ -227,8 +228,9 @@ func (am *Manager) recordResponse(id string, kind alert.Kind, text string) {
 
 // quarantineWorkload puts a workload in quarantine.
 func (am *Manager) quarantineWorkload(ctx context.Context, r *activeResponse, w dataplane.Workload, preview bool) (text string, started bool, err error) {
+	name, node := am.nameOf(w), directory.WordsOf(am.index.View()).Node()
 	if preview {
-		return fmt.Sprintf("%s would reach nothing, and lose all clients but its node", w), false, nil
+		return fmt.Sprintf("%s would reach nothing, and lose all clients but its %s", name, node), false, nil
 	}
 	set, err := state.QuarantineSet(w.Record().Namespace, quarantineReason(r.Alert, r.Until))
 	if err != nil {
@@ -236,9 +238,14 @@ func (am *Manager) quarantineWorkload(ctx context.Context, r *activeResponse, w 
 	}
 	am.setQuarantine(store.DaemonAuthor, w.ID(), set)
 	if problem := am.awaitQuarantine(ctx, w); problem != "" {
-		return fmt.Sprintf("the quarantine of %s is incomplete (%s), and is set", w, problem), true, nil
+		return fmt.Sprintf("the quarantine of %s is incomplete (%s), and is set", name, problem), true, nil
 	}
-	return fmt.Sprintf("%s is in quarantine: it reaches nothing, and has lost all clients but its node", w), true, nil
+	return fmt.Sprintf("%s is in quarantine: it reaches nothing, and has lost all clients but its %s", name, node), true, nil
+}
+
+// nameOf returns the name of a workload for the text of a response.
+func (am *Manager) nameOf(w dataplane.Workload) string {
+	return directory.WordsOf(am.index.View()).Choose(w.String(), w.Record().Name)
 }
 
 // quarantineReason returns the text for alerts and explanations.

@@ -11,6 +11,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/fanout"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/advice"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/count"
 )
@@ -89,10 +90,13 @@ func (m *Monitor) checkNodes() {
 		a.Server = alert.Party{Service: nodePeer + n.Node}
 		// The episode gives it an ID of its own, so that it can be closed alone.
 		a.Details = &alert.Details{Episode: fmt.Sprintf("absence of %s since %s", n.Node, n.Since.UTC().Format(time.RFC3339))}
-		a.Advice = fmt.Sprintf("repair that daemon; to allow all traffic meanwhile: %s", command.AllModes("learn"))
+		a.Advice = "repair that daemon"
+		where := ""
 		if m.env.Config.Kubernetes == nil {
-			a.Advice += fmt.Sprintf(", here and on that host; if it is gone for good: %s", command.ForgetNode(n.Node))
+			a.Advice += "; if its host is gone for good: " + a.Suggest(command.ForgetNode(n.Node), advice.Repair)
+			where = ", here and on that host"
 		}
+		a.Advice += "; as a last resort, to allow all traffic meanwhile: " + a.Suggest(command.AllModes("learn"), advice.Open) + where
 		m.env.Alerts.Send(a)
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/files/downtime"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/advice"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/count"
 )
@@ -81,7 +82,7 @@ func (m *Monitor) reportDowntime(since time.Time, request downtime.Request, star
 	if request.On != nil {
 		a.Severity = alert.High
 		if m.desired.Snapshot().Emergency() {
-			a.Advice += "; to enforce again: " + command.Lift().String()
+			a.Advice += "; to enforce again: " + a.Suggest(command.Lift(), advice.Enforce)
 		}
 	}
 	m.env.Alerts.Send(a)

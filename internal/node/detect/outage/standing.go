@@ -10,6 +10,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/alert"
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/advice"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 )
 
@@ -71,8 +72,8 @@ func (m *Monitor) checkSwitch(usedHere bool) {
 	}
 	a := m.newAlert(alert.Emergency, alert.High)
 	a.Reason = fmt.Sprintf("%s turned on the emergency switch%s: policies are not enforced", cmp.Or(e.Who, "an unknown user"), when)
-	a.Advice = "when the cause is fixed, lift it: " + command.Lift().String()
 	a.Details = &alert.Details{Episode: episode}
+	a.Advice = "when the cause is fixed, lift it: " + a.Suggest(command.Lift(), advice.Enforce)
 	m.env.Alerts.Send(a)
 }
 

@@ -7,6 +7,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/alert"
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/advice"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 	"github.com/bulkhead-firewall/bulkhead/runtimes"
@@ -56,7 +57,7 @@ func (h *Handler) unenforcedAlert(cand candidate) alert.Alert {
 	a := h.missingRulesAlert(cand.identity)
 	a.Reason = fmt.Sprintf("%s runs without rules although %s enforces: %s; %s",
 		name, cand.row.Service, cand.row.Reason, cmp.Or(cand.row.Error, cand.row.Waits))
-	a.Advice = fmt.Sprintf("%s, or restart it: %s", command.Adopt(name), cand.row.Restart)
+	a.Advice = fmt.Sprintf("%s, or restart it: %s", a.Suggest(command.Adopt(name), advice.Repair), cand.row.Restart)
 	return a
 }
 

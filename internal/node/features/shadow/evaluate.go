@@ -16,6 +16,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/desired"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/learn/observe"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/store"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/advice"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -138,7 +139,7 @@ func shadowAlert(ref store.PolicyRef, x *trackedEdge, r *comparison) alert.Alert
 		end = "server"
 	}
 	name := store.PolicyRef{Key: ref.Key}.String()
-	return alert.Alert{
+	a := alert.Alert{
 		Kind:     alert.Shadow,
 		Severity: alert.Low,
 		Protocol: x.Protocol,
@@ -150,9 +151,10 @@ func shadowAlert(ref store.PolicyRef, x *trackedEdge, r *comparison) alert.Alert
 		Breaks:   "shadow " + name,
 		Reason: fmt.Sprintf("%s on %s is allowed at the %s, and the shadow %s would deny it: %s",
 			r.example, flow.PortName(x.Protocol, x.Port), end, name, x.Reason),
-		Advice: "if this is expected, allow it in the shadow and apply it again; to list its denials: " +
-			command.Shadow(path.Join(ref.Kind, ref.Namespace, ref.Name)).String(),
 	}
+	a.Advice = "if this is expected, allow it in the shadow and apply it again; to list its denials: " +
+		a.Suggest(command.Shadow(path.Join(ref.Kind, ref.Namespace, ref.Name)), advice.Inspect)
+	return a
 }
 
 // evaluateShadows evaluates a record against the shadows that select its reporting end. Each connection counts once at

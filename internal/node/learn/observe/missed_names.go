@@ -26,3 +26,21 @@ func (ob *Observer) openMissed(c *alert.Case) bool {
 	ob.dataplane.OpenName(w, c.Expired, c.Record.Server)
 	return true
 }
+
+// mayHaveMissedName reports whether a client may have the address of its outside server from a DNS response that no daemon
+// has read: it ran before this daemon, the response could still be valid, and its service has not called the address
+// without a name before.
+func (ob *Observer) mayHaveMissedName(e *Event) bool {
+	isBareAddress := e.Server.Kind == identity.World && len(e.names) == 0 && !flow.IsMetadata(e.Sighting.Key.Server)
+	if !isBareAddress || e.Record.Direction != policy.Egress || e.reporter == nil || e.Workload == nil {
+		return false
+	}
+	daemonStart := ob.health.StartTime()
+	if !e.Workload.Since.Before(daemonStart) || ob.now().Sub(daemonStart) > flow.NameCeiling {
+		return false
+	}
+
+	edge, found := ob.Graph.Edge(e.key())
+	calledBefore := found && edge.Key == e.key() && len(edge.Names.Items) == 0 && edge.First.Before(daemonStart)
+	return !calledBefore && len(e.reporter.Resolvers()) > 0 // without resolvers, no daemon would have read a name
+}

@@ -104,6 +104,7 @@ func (ob *Observer) caseOf(e *Event, findings Findings) alert.Case {
 	if c.Record.Stopped() || !c.Known {
 		c.Worked = ob.worked(&c)
 		c.Answered = e.answered()
+		c.NameMissed = ob.mayHaveMissedName(e)
 		if w := e.Client.Workload; w != nil {
 			c.RunOf = directory.GuessedJob(e.view, w.Service)
 		}

@@ -8,7 +8,9 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/alert"
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/directory"
 	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/advice"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -18,6 +20,7 @@ func (ob *Observer) alertHeldLocked() {
 	rv := &ob.review
 	newlyHeld, later := ob.stillHeld(rv.unreported)
 	alerts := ob.heldAlerts(newlyHeld)
+	words := directory.WordsOf(ob.index.View())
 	for _, p := range rv.probes {
 		if rv.alertedAbout(p) || !ob.learns(p.Service) || ob.dataplane.Find(p.Client.String()) == nil {
 			continue
@@ -29,7 +32,8 @@ func (ob *Observer) alertHeldLocked() {
 		a.Protocol, a.Port, a.Ports = identity.AnyProtocol, 0, p.Ports
 		a.First = p.First
 		a.Last = p.Last
-		a.Reason = fmt.Sprintf("%s tried %d closed ports during learning, starting with %s", p.Client, p.Ports, p.Server)
+		a.Reason = fmt.Sprintf("%s tried %d closed ports during learning, starting with %s",
+			words.Choose(p.Client.String(), p.Client.Name), p.Ports, words.End(p.Server.String()))
 	}
 	for _, a := range alerts {
 		switch held := a.Count; {
@@ -53,6 +57,7 @@ func (ob *Observer) alertHeldLocked() {
 // a program that was not in the image precedes the others.
 func (ob *Observer) heldAlerts(held []flow.Edge) map[flow.Member]*alert.Alert {
 	alerts := map[flow.Member]*alert.Alert{}
+	words := directory.WordsOf(ob.index.View())
 	for i := range held {
 		e := &held[i]
 		if !ob.needsHeldAlert(e) {
@@ -67,7 +72,8 @@ func (ob *Observer) heldAlerts(held []flow.Edge) map[flow.Member]*alert.Alert {
 			a.Protocol = e.Protocol
 			a.Port = e.Port
 			a.First = e.First
-			a.Reason = fmt.Sprintf("%s is held back while learning", e.Key)
+			a.Reason = fmt.Sprintf("%s → %s %s is held back while learning",
+				words.End(e.Client.String()), words.End(e.Server.String()), flow.PortName(e.Protocol, e.Port))
 			if !isForeign { // otherwise the alert derives the reason from the process
 				a.Reason += ": " + e.Held
 			}
@@ -91,15 +97,17 @@ func (ob *Observer) needsHeldAlert(e *flow.Edge) bool {
 // alertFor returns the alert of a client workload, after adding it to alerts if it has none.
 func (ob *Observer) alertFor(alerts map[flow.Member]*alert.Alert, client flow.Member, service identity.Service) *alert.Alert {
 	if alerts[client] == nil {
-		alerts[client] = &alert.Alert{
+		name := directory.WordsOf(ob.index.View()).Service(service)
+		a := &alert.Alert{
 			Kind:     alert.NewEdge,
 			Severity: alert.Medium,
 			Node:     ob.cfg.Node,
 			Verdict:  policy.Allow,
 			Time:     ob.now(),
 			Client:   alert.Party{Service: service.String(), Workload: client.String()},
-			Advice:   "allow or deny the held calls: " + command.Review(service.String()).String(),
 		}
+		a.Advice = "allow or deny the held calls: " + a.Suggest(command.Review(name), advice.Inspect)
+		alerts[client] = a
 	}
 	return alerts[client]
 }

@@ -190,6 +190,9 @@ func (q *Service) patchEdge(b *patch.Builder, r *api.PatchRequest, a *alert.Aler
 		b.DecideUnknownPod(api.Call{Connection: api.Connection{Client: client, Server: e.Server, Protocol: e.Protocol.String(), Port: e.Port}})
 		return
 	}
+	if e.NameMissed && !r.Deny {
+		b.Notef("%s: the client may have looked this address up while the daemon was down; a rule for it does not follow the name", name)
+	}
 	named := permit.CallsOf(view, c)
 	calls := slices.Clone(named)                              // write completes them
 	if r.Deny && addressDecides(b.Writer.Result(), view, c) { // only Allow rules may have names

@@ -3,6 +3,7 @@ package query
 import (
 	"context"
 	"fmt"
+	"path"
 	"slices"
 	"time"
 
@@ -10,6 +11,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/directory"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/resolve"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/config"
@@ -51,7 +53,7 @@ func (q *Service) Quarantine(ctx context.Context, r api.QuarantineRequest) (out 
 	}
 	if cause != nil && !out.Lifted {
 		for _, w := range out.Workloads {
-			q.Alerting.NoteQuarantine(cause, describeQuarantined(w))
+			q.Alerting.NoteQuarantine(cause, q.describeQuarantined(w))
 		}
 	}
 	return out, nil
@@ -71,17 +73,18 @@ func (q *Service) MarkAlert(ctx context.Context, m api.AlertMark) (api.AlertMark
 	}
 	for _, w := range result.Workloads {
 		if w.Problem != "" {
-			return api.AlertMarked{}, api.Errorf(api.Conflict, "%s; see: %s", describeQuarantined(w), command.Quarantines())
+			return api.AlertMarked{}, api.Errorf(api.Conflict, "%s; see: %s", q.describeQuarantined(w), command.Quarantines())
 		}
 	}
 	return q.Alerting.MarkAlert(ctx, m)
 }
 
-func describeQuarantined(w api.QuarantinedWorkload) string {
+func (q *Service) describeQuarantined(w api.QuarantinedWorkload) string {
+	name := directory.WordsOf(q.Index.View()).Choose(w.Name, path.Base(w.Name))
 	if w.Problem != "" {
-		return fmt.Sprintf("the quarantine of %s is set, but incomplete: %s", w.Name, w.Problem)
+		return fmt.Sprintf("the quarantine of %s is set, but incomplete: %s", name, w.Problem)
 	}
-	return w.Name + " is in quarantine"
+	return name + " is in quarantine"
 }
 
 // quarantineOrders returns the orders of a request, of which all or none are lifts, and its alert if it has one.
