@@ -96,7 +96,7 @@ func followAlert(t *testing.T, client, server string) {
 		}
 		return out
 	}
-	printed := regexp.MustCompile(`bulkhead (allow \S+ \S+) would add`).FindStringSubmatch(check("alerts show " + id + " --details"))
+	printed := regexp.MustCompile(`If you expect them: bulkhead (allow \S+ \S+)\n`).FindStringSubmatch(check("alerts show " + id + " --details"))
 	if printed == nil || !strings.HasSuffix(printed[1], " "+server+":TCP/81") {
 		t.Fatalf("got the command %q, want one for %s", printed, server)
 	}

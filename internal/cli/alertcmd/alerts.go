@@ -14,7 +14,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/history"
-	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
+	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
 var (
@@ -128,13 +128,16 @@ To see one alert and what to do about it, run "bulkhead alerts show ID".`,
 			if err != nil {
 				return err
 			}
-			return cli.PrintList(a.Env, all, all, alertID, func() { a.printAlerts(all) })
+			if a.Output == "name" {
+				return cli.PrintList(a.Env, all, all, alertID, nil)
+			}
+			return cli.Render(a.Env, listOf(a.Platform(), all), PrintAlerts)
 		},
 	})
 	filter.flags(a, cmd)
 	cmd.Flags().BoolVarP(&follow, "follow", "f", false, "stream new alerts")
 	cmd.AddCommand(a.alertShow(), a.alertChange(true), a.alertChange(false), a.alertAck(), a.alertMute(), a.alertQuarantine())
-	return a.Everyday(cmd, "list every alert with its full message, like -o wide")
+	return a.Everyday(cmd, "also list every alert with its full message, like -o wide")
 }
 
 func (a *app) listAlerts(cmd *cobra.Command, f *alertFilter) ([]alert.Alert, error) {
@@ -203,10 +206,25 @@ func sameNotification(a, b *alert.Alert) bool {
 }
 
 func (a *app) printAlertLine(al alert.Alert) error {
-	return a.PrintNext(al, func() string {
-		severity := a.Colorize(string(al.Severity))
-		return fmt.Sprintf("%s  %s  %s  %s  %s", cli.Date(al.Time), al.ID, severity, al.Kind, quote.Text(al.Reason))
-	})
+	al = withInvokedAdvice(a.Platform(), al)
+	if !a.PrintsText() {
+		return a.PrintNext(al, nil)
+	}
+	return cli.RenderPart(a.Env, a.Out, al, printNotification)
+}
+
+// withInvokedAdvice returns a copy of an alert whose suggested commands begin as this invocation did.
+func withInvokedAdvice(p cli.Platform, al alert.Alert) alert.Alert {
+	if al.Details == nil {
+		return al
+	}
+	d := *al.Details
+	d.Advice = slices.Clone(d.Advice)
+	for i := range d.Advice {
+		d.Advice[i].Command = p.Invoked(d.Advice[i].Command)
+	}
+	al.Details = &d
+	return al
 }
 
 // readAlert decodes one alert. The API passes alerts as raw JSON, so that the CNI plugin, which imports package api,
@@ -219,19 +237,27 @@ func readAlert(raw json.RawMessage) (alert.Alert, error) {
 	return al, nil
 }
 
-// nameParty names an end by its workload if it has one, because that is the object to investigate.
-func (a *app) nameParty(p alert.Party) string {
+// partyName names an end by its workload if it has one, because that is the object to investigate.
+func partyName(p cli.Platform, end alert.Party) string {
 	switch {
-	case p.Workload != "":
-		return a.ShowWorkload(p.Workload, p.Service)
-	case p.Service != "" && p.Addr.IsValid() && p.Service != p.Addr.String():
-		return a.Show(p.Service) + " " + p.Addr.String()
-	case p.Service != "":
-		return a.Show(p.Service)
-	case p.Addr.IsValid():
-		return p.Addr.String()
+	case end.Workload != "":
+		return workloadName(p, end.Workload, end.Service)
+	case end.Service != "" && end.Addr.IsValid() && end.Service != end.Addr.String():
+		return p.End(end.Service) + " " + end.Addr.String()
+	case end.Service != "":
+		return p.End(end.Service)
+	case end.Addr.IsValid():
+		return end.Addr.String()
 	}
 	return ""
+}
+
+// workloadName returns the name of a workload of a service. A container has the name that its engine shows.
+func workloadName(p cli.Platform, name, service string) string {
+	if p.Name(service) == service {
+		return name
+	}
+	return strings.TrimPrefix(name, policy.DefaultNamespace+"/")
 }
 
 func alertPort(al alert.Alert) string {

@@ -6,16 +6,10 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
-	"text/tabwriter"
-	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/alert"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
-	"github.com/bulkhead-firewall/bulkhead/internal/directory"
-	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/count"
-	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
-	"github.com/bulkhead-firewall/bulkhead/internal/text/terminal"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -37,19 +31,19 @@ func callsOf(al *alert.Alert) []alert.Edge {
 }
 
 // callerOf names the client of some calls.
-func callerOf(al *alert.Alert, calls []alert.Edge) string {
+func callerOf(p cli.Platform, al *alert.Alert, calls []alert.Edge) string {
 	var addrs []string
 	for _, e := range calls {
 		addrs = appendNew(addrs, cli.Names(e.Clients.List(), netip.Addr.String)...)
 	}
-	return cmp.Or(count.List(addrs, maxInSentence), endName(al.Client.Service))
+	return cmp.Or(count.List(addrs, maxInSentence), endName(p, al.Client.Service))
 }
 
-func endName(end string) string {
+func endName(p cli.Platform, end string) string {
 	if end == policy.NetworkNode {
-		return "the node"
+		return "the " + p.Node()
 	}
-	return cli.PeerName(end)
+	return cli.PeerName(p.Name(end))
 }
 
 func appendNew(list []string, names ...string) []string {
@@ -73,14 +67,14 @@ func blocked(al *alert.Alert) string {
 }
 
 // title returns the sentence for an alert in a list.
-func title(al *alert.Alert) string {
+func title(p cli.Platform, al *alert.Alert) string {
 	calls := callsOf(al)
 	if len(calls) == 0 {
-		return alert.TitleOf(al)
+		return alert.TitleOf(withDisplayNames(p, *al))
 	}
 	var servers []string
 	for _, e := range calls {
-		servers = appendNew(servers, cmp.Or(e.Name, endName(e.Server)))
+		servers = appendNew(servers, cmp.Or(e.Name, endName(p, e.Server)))
 	}
 	target := count.List(servers, maxInSentence)
 	switch {
@@ -92,14 +86,14 @@ func title(al *alert.Alert) string {
 		target = strings.Join(servers, " and ")
 	}
 
-	text := callerOf(al, calls)
+	text := callerOf(p, al, calls)
 	switch {
 	case blocked(al) != "":
 		text += " " + blocked(al) + " from calling " + target
 	case al.Kind == alert.NewEdge:
 		text += " called " + target + ", which is new"
 	default:
-		text += " called " + target + ", which no policy allows"
+		text += " called " + target + ", which policy denies"
 	}
 	if !calls[0].Passed.IsZero() {
 		text += "; that is allowed now"
@@ -107,90 +101,9 @@ func title(al *alert.Alert) string {
 	return text
 }
 
-// suggests reports whether the advice of an alert has a command, with any subjects.
-func suggests(al *alert.Alert, c command.Command) bool {
-	return slices.ContainsFunc(al.Details.Commands, func(line string) bool { return strings.HasPrefix(line+" ", c.String()+" ") })
-}
-
-// isDecidable reports whether "allow" and "deny" are all the advice for an alert. Another one has a special cause, such as
-// a Deny rule, a quarantine or an expired DNS response, which only its reason and its advice explain.
-func isDecidable(al *alert.Alert) bool {
-	calls := callsOf(al)
-	if len(calls) == 0 || slices.ContainsFunc(calls, func(e alert.Edge) bool { return e.SharedWith != "" }) {
-		return false
-	}
-	plain := al.Fix != "" || al.Details.Cause != "" || suggests(al, command.DenyAlert(al.ID))
-	return plain && suggests(al, command.AllowAlert(al.ID)) || suggests(al, command.ShowAlert(al.ID))
-}
-
-// printCalls prints an alert that [isDecidable], without its commands.
-func (a *app) printCalls(al *alert.Alert) {
-	out, calls := a.Stdout(), callsOf(al)
-	out.Prose("%s %s %s.", callerOf(al, calls), cmp.Or(blocked(al), "was let through"), during(al.First, al.Last))
-	switch {
-	case !calls[0].Passed.IsZero():
-		out.Prose("These calls are allowed now:")
-	case al.Kind == alert.NewEdge:
-		out.Prose("These calls were not seen while Bulkhead was learning:")
-	default:
-		out.Prose("No policy allows these calls:")
-	}
-
-	var changes []string
-	w := tabwriter.NewWriter(a.Out, 0, 0, 2, ' ', 0)
-	for _, e := range calls {
-		note := ""
-		switch {
-		case e.Quarantined:
-			note = " (blocked by a quarantine)"
-		case blocked(al) != "" && e.Verdict != policy.Deny:
-			note = " (let through)"
-		}
-		server := a.Suggest(quote.Text(cmp.Or(e.Name, endName(e.Server)))) // before the columns are aligned
-		fmt.Fprintf(w, "  %s\t%s%s\n", server, cli.PortOf(e.Protocol.String(), e.Port), note)
-		if e.Until != "" && e.Passed.IsZero() {
-			changes = appendNew(changes, e.Until)
-		}
-	}
-	_ = w.Flush() // Print returns the error
-	if al.Details.More > 0 {
-		fmt.Fprintf(a.Out, "  and %d more\n", al.Details.More)
-	}
-
-	for _, change := range changes {
-		out.Prose("This began with %s.", terminal.Message(change))
-	}
-	if job := al.Client.RunOf; job != "" {
-		out.Prose("%s", terminal.Message(directory.RunWarning("The client", job)))
-	}
-}
-
-// printChoices prints the commands for an alert that [isDecidable]. They name its subjects if others share its ID.
-func (a *app) printChoices(al *alert.Alert, sharesID bool) {
-	if !callsOf(al)[0].Passed.IsZero() {
-		return
-	}
-	var subjects []string
-	if sharesID {
-		subjects = al.Subjects()
-	}
-	a.Stdout().Item("If you expect them: ", "%s", command.AllowAlert(al.ID, subjects...))
-	if al.Details.Cause == "" { // the calls of an outage have worked before
-		a.Stdout().Item("If you do not:      ", "%s", command.DenyAlert(al.ID, subjects...))
-	}
-	if cut := command.Quarantine(al.ID); suggests(al, cut) {
-		a.Stdout().Item("To cut it off:      ", "%s", cut)
-	}
-}
-
-// during returns a text such as "on Jan 2, from 00:09:24 to 00:09:30".
-func during(first, last time.Time) string {
-	day := func(t time.Time) string { return t.Local().Format("Jan 2") }
-	switch {
-	case day(first) != day(last):
-		return fmt.Sprintf("from %s at %s to %s at %s", day(first), cli.Clock(first), day(last), cli.Clock(last))
-	case cli.Clock(first) == cli.Clock(last):
-		return fmt.Sprintf("on %s at %s", day(first), cli.Clock(first))
-	}
-	return fmt.Sprintf("on %s, from %s to %s", day(first), cli.Clock(first), cli.Clock(last))
+// withDisplayNames returns a copy of an alert with the names that an older daemon omits.
+func withDisplayNames(p cli.Platform, al alert.Alert) *alert.Alert {
+	al.Client.DisplayName = cmp.Or(al.Client.DisplayName, p.End(al.Client.Service))
+	al.Server.DisplayName = cmp.Or(al.Server.DisplayName, p.End(al.Server.Service))
+	return &al
 }

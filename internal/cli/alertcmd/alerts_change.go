@@ -15,6 +15,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli/changecmd"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/advice"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 )
 
@@ -64,11 +65,13 @@ func (a *app) runAlertChange(cmd *cobra.Command, c *changecmd.Change, req api.Al
 	if err != nil {
 		return err
 	}
-	if a.Output == "table" {
-		a.printAdditions(plan)
-	}
 	if c.DryRun {
-		return a.Print(plan, func() {})
+		return cli.Render(a.Env, plan, PrintAdditions)
+	}
+	if a.PrintsText() {
+		if err := cli.RenderPart(a.Env, a.Out, plan, PrintAdditions); err != nil {
+			return err
+		}
 	}
 	refuses := plan.Decisions != nil && len(plan.Decisions.Refuse) > 0 // also a call that policy denies already
 	if len(plan.Rules)+len(plan.Learn) == 0 && !refuses {
@@ -122,27 +125,28 @@ func (a *app) alertServers(ctx context.Context, id string) (servers []string) {
 	return servers
 }
 
-// printAdditions prints rules with the policy that they are added to.
-func (a *app) printAdditions(plan api.AlertChange) {
+// PrintAdditions prints rules with the policy that they would be added to.
+func PrintAdditions(v cli.View, plan api.AlertChange) {
 	for _, r := range plan.Rules {
+		name := v.Name(r.Namespace + "/" + r.Name)
 		switch {
 		case r.Namespace == "":
-			fmt.Fprintf(a.Out, "a new %s %s:\n", r.Kind, quote.Text(r.Name))
+			v.Line("a new %s %s:", r.Kind, r.Name)
 		case r.Direction == "":
-			fmt.Fprintf(a.Out, "a new %s %s/%s:\n", r.Kind, quote.Text(r.Namespace), quote.Text(r.Name))
+			v.Line("a new %s %s:", r.Kind, name)
 		default:
-			fmt.Fprintf(a.Out, "to %s of %s %s/%s:\n", r.Direction, r.Kind, quote.Text(r.Namespace), quote.Text(r.Name))
+			v.Line("to %s of %s %s:", r.Direction, r.Kind, name)
 		}
 		for line := range strings.Lines(r.YAML) {
-			fmt.Fprint(a.Out, "+ "+line)
+			v.Line("+ %s", quote.Text(strings.TrimSuffix(line, "\n")))
 		}
 	}
-	cli.PrintEffectLines(a.View(a.Out), cli.EffectLines(a.Platform(), plan.Effect), cli.Proposed)
+	cli.PrintEffectLines(v, cli.EffectLines(v.Platform, plan.Effect), cli.Proposed)
 	for _, l := range plan.Learn {
-		fmt.Fprintf(a.Out, "add to the baseline: %s\n", quote.Text(l))
+		v.Line("add to the baseline: %s", l)
 	}
 	for _, n := range plan.Notes {
-		fmt.Fprintf(a.Out, "note: %s\n", quote.Text(n))
+		v.Line("note: %s", v.Invoked(n))
 	}
 }
 
@@ -237,12 +241,22 @@ func (a *app) applyRules(cmd *cobra.Command, c *changecmd.Change, plan api.Alert
 	if err != nil {
 		return live, false, err
 	}
-	result.Undo = a.Suggest(result.Undo)
-	return live, true, a.Print(result, func() {
-		if live && !req.Allow {
-			a.Stdout().Prose("the denial is recorded; no policy needs a change")
-		}
-	})
+	out := recordedDecision{ApplyResult: result, DeniedAlready: live && !req.Allow, Advice: a.UndoAdvice(result)}
+	out.Undo = a.Platform().Invoked(out.Undo)
+	return live, true, cli.Render(a.Env, out, printRecordedDecision)
+}
+
+// recordedDecision is the result of "alerts allow" and "alerts block" if they change no active policy.
+type recordedDecision struct {
+	api.ApplyResult
+	DeniedAlready bool            `json:"deniedAlready,omitempty"`
+	Advice        []advice.Advice `json:"advice,omitempty"`
+}
+
+func printRecordedDecision(v cli.View, r recordedDecision) {
+	if r.DeniedAlready {
+		v.Prose("the denial is recorded; no policy needs a change")
+	}
 }
 
 func patchOf(plan api.AlertChange) api.Patch {

@@ -20,7 +20,7 @@ func (a *app) alertAck() *cobra.Command {
 		Args:              someAlerts,
 		ValidArgsFunction: a.OneOf(a.alertIDs),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return a.mark(cmd, args, api.AlertMark{Ack: true, Message: message}, "acknowledged")
+			return a.mark(cmd, args, api.AlertMark{Ack: true, Message: message})
 		},
 	}
 	cmd.Flags().StringVarP(&message, "message", "m", "", "reason to record in the audit log")
@@ -39,7 +39,7 @@ func (a *app) alertMute() *cobra.Command {
 			if err != nil {
 				return cli.Usage(cmd, "%v", err)
 			}
-			return a.mark(cmd, args, api.AlertMark{Mute: &t, Message: message}, "muted until "+cli.Date(t))
+			return a.mark(cmd, args, api.AlertMark{Mute: &t, Message: message})
 		},
 	}
 	cmd.Flags().StringVar(&until, "until", "", "end of the mute: a duration (8h), a date (2026-12-18) or a time (2026-12-18T14:00:00Z)")
@@ -69,7 +69,7 @@ func someArgs(message string) cobra.PositionalArgs {
 var someAlerts = someArgs("at least one alert ID is required")
 
 // mark applies one action to each of the alerts. An unknown alert does not prevent it for the others.
-func (a *app) mark(cmd *cobra.Command, ids []string, m api.AlertMark, outcome string) error {
+func (a *app) mark(cmd *cobra.Command, ids []string, m api.AlertMark) error {
 	var errs []error
 	for _, id := range ids {
 		m.ID = id
@@ -78,11 +78,26 @@ func (a *app) mark(cmd *cobra.Command, ids []string, m api.AlertMark, outcome st
 			errs = append(errs, err)
 			continue
 		}
-		done := outcome
-		if r.Alerts > 1 {
-			done += fmt.Sprintf(", all %d alerts with this ID", r.Alerts)
-		}
-		errs = append(errs, a.Print(r, func() { fmt.Fprintf(a.Out, "%s %s\n", id, done) }))
+		errs = append(errs, cli.Render(a.Env, Marked{AlertMarked: r, ID: id, MutedUntil: m.Mute}, PrintMarked))
 	}
 	return errors.Join(errs...)
+}
+
+// Marked is the result of "alerts ack" and "alerts mute" for one ID.
+type Marked struct {
+	api.AlertMarked
+	ID         string     `json:"id"`
+	MutedUntil *time.Time `json:"mutedUntil,omitempty"` // nil for an acknowledgement
+}
+
+// PrintMarked prints the result of "alerts ack" and "alerts mute".
+func PrintMarked(v cli.View, r Marked) {
+	outcome := "acknowledged"
+	if r.MutedUntil != nil {
+		outcome = "muted until " + cli.Date(*r.MutedUntil)
+	}
+	if r.Alerts > 1 {
+		outcome += fmt.Sprintf(", all %d alerts with this ID", r.Alerts)
+	}
+	v.Line("%s %s", r.ID, outcome)
 }

@@ -41,30 +41,36 @@ func (a *app) capturesOf(ctx context.Context, list []alert.Alert) ([]api.Capture
 	return captures, coverage, err
 }
 
-// printCaptures prints the first packets of each capture of an incident.
-func (a *app) printCaptures(ctx context.Context, list []alert.Alert) {
+// Capture is a packet capture of an incident, with its first packets.
+type Capture struct {
+	api.Capture
+	Packets [][]string `json:"packets,omitempty"` // of each: time, source, destination, bytes and protocols
+	More    bool       `json:"more,omitempty"`    // further packets follow
+	Empty   bool       `json:"empty,omitempty"`   // it was read, and has no packets
+}
+
+// firstPackets reads the beginning of each capture of an incident.
+func (a *app) firstPackets(ctx context.Context, list []alert.Alert) (out []Capture) {
 	if !slices.ContainsFunc(list, func(al alert.Alert) bool { return al.Details != nil && len(al.Details.Responses) > 0 }) {
-		return
+		return nil
 	}
 	captures, _, err := a.capturesOf(ctx, list)
 	if err != nil && !api.HasCode(err, api.NotFound) { // an older daemon serves none
 		a.Warn("list captures: %v", err)
 	}
 	for _, c := range captures {
-		fmt.Fprintf(a.Out, "\ncapture    %s on %s, %d bytes\n", c.Name, c.Node, c.Size)
 		rows, err := packetRows(a.openCapture(ctx, c), listedPackets+1)
-		if len(rows) > 0 {
-			a.Table(packetColumns, rows[:min(len(rows), listedPackets)])
-		}
-		switch {
-		case err != nil:
+		if err != nil {
 			a.Warn("read capture %s: %v", c.Name, err)
-		case len(rows) == 0:
-			fmt.Fprintln(a.Out, "it has no packets")
-		case len(rows) > listedPackets:
-			fmt.Fprintln(a.Out, "more packets follow; to get the file, add --save DIR")
 		}
+		out = append(out, Capture{
+			Capture: c,
+			Packets: rows[:min(len(rows), listedPackets)],
+			More:    len(rows) > listedPackets,
+			Empty:   err == nil && len(rows) == 0,
+		})
 	}
+	return out
 }
 
 // saveCaptures copies the captures of an incident to a folder.

@@ -130,8 +130,11 @@ func (a *app) changeQuarantine(ctx context.Context, r api.QuarantineRequest, f q
 	} else if err != nil {
 		return err
 	}
-	if f.dryRun || a.PrintsText() {
-		if err := a.Print(preview, func() { a.printQuarantinePreview(preview) }); err != nil || f.dryRun {
+	if f.dryRun {
+		return cli.Render(a.Env, QuarantineResult{QuarantineResult: preview, DryRun: true}, PrintQuarantine)
+	}
+	if a.PrintsText() {
+		if err := cli.RenderPart(a.Env, a.Out, preview, printQuarantinePreview); err != nil {
 			return err
 		}
 	}
@@ -140,7 +143,7 @@ func (a *app) changeQuarantine(ctx context.Context, r api.QuarantineRequest, f q
 		if preview.Lifted {
 			verb = "this releases "
 		}
-		if err := a.Confirm(verb + count.List(a.quarantineNames(preview), maxNames)); err != nil {
+		if err := a.Confirm(verb + count.List(quarantineNames(a.Platform(), preview), maxNames)); err != nil {
 			return err
 		}
 	}
@@ -153,9 +156,8 @@ func (a *app) changeQuarantine(ctx context.Context, r api.QuarantineRequest, f q
 	for _, warning := range result.Warnings {
 		a.Warn("%s", warning)
 	}
-	incomplete := a.quarantineError(result)
-	if err := a.Print(result, func() { a.printQuarantineResult(result, incomplete == nil) }); err != nil {
+	if err := cli.Render(a.Env, quarantineResultOf(a.Platform(), result), printQuarantineOutcome); err != nil {
 		return err
 	}
-	return incomplete
+	return quarantineError(a.Platform(), result)
 }

@@ -30,11 +30,11 @@ func TestTitle(t *testing.T) {
 		{alert.DeniedBy, policy.Deny, []alert.Edge{fixed, db}, "shop/web was blocked from calling shop/db on TCP/5432"},
 		{alert.DeniedBy, policy.Deny, []alert.Edge{fixed}, "shop/web was blocked from calling shop/cache on TCP/6379; that is allowed now"},
 		{alert.DeniedBy, policy.Deny, []alert.Edge{visit}, "198.51.100.7 was blocked from calling shop/db on TCP/22"},
-		{alert.DeniedBy, policy.Alert, []alert.Edge{db, call("shop/db", 22)}, "shop/web called shop/db on 2 ports, which no policy allows"},
+		{alert.DeniedBy, policy.Alert, []alert.Edge{db, call("shop/db", 22)}, "shop/web called shop/db on 2 ports, which policy denies"},
 		{alert.NewEdge, policy.Allow, []alert.Edge{db, call("node", 22)}, "shop/web called shop/db and the node, which is new"},
 	} {
 		al := alert.Alert{Kind: c.kind, Verdict: c.verdict, Protocol: identity.TCP, Client: alert.Party{Service: "shop/web"}, Details: &alert.Details{Edges: c.calls}}
-		if got := title(&al); got != c.want {
+		if got := title(cli.Platform{}, &al); got != c.want {
 			t.Errorf("got %q, want %q", got, c.want)
 		}
 	}
@@ -62,7 +62,7 @@ func TestAlertsOfOneClient(t *testing.T) {
 		{[]alert.Alert{db, cache}, "Dec  1 03:40  medium    much is sent to cache (+1 alert)"},
 	} {
 		var out strings.Builder
-		(&app{&cli.Env{Out: &out}}).printIncidents(c.all)
+		PrintAlerts(cli.NewView(&out, cli.Platform{}, false), listOf(cli.Platform{}, c.all))
 		if !strings.HasSuffix(strings.TrimSpace(out.String()), "abc  "+c.want) {
 			t.Errorf("%s\nwant\n%s", out.String(), c.want)
 		}
@@ -76,8 +76,8 @@ func TestClientThatAlsoGotInIsPartlyBlocked(t *testing.T) {
 	}
 	passed, blocked := call(alert.Low, policy.Alert), call(alert.Medium, policy.Deny)
 	for want, list := range map[string][]alert.Alert{"was sometimes blocked": {passed, blocked}, "was blocked": {blocked, blocked}} {
-		rows := withCallsThatPassed(representatives(list), list)
-		if len(rows) != 1 || !strings.Contains(title(&rows[0]), want) {
+		rows := listOf(cli.Platform{}, list)
+		if rows[0].Row != nil || !strings.Contains(rows[1].Row.Summary, want) {
 			t.Errorf("got %+v, want one row with %q", rows, want)
 		}
 	}

@@ -10,49 +10,41 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/alert"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
-	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// event is one line of an incident's timeline.
-type event struct {
-	at     time.Time
-	client string
-	cells  []string // the columns after the client
-	kind   alert.Kind
+// Timeline states when each connection and each other event of an incident first occurred.
+type Timeline struct {
+	Events         []Event `json:"events"`
+	SeveralClients bool    `json:"severalClients,omitempty"` // some are not of the service of the first alert
 }
 
-// printTimeline prints when each connection and each other event first occurred. It names the clients if they differ
-// from the service of the first alert.
-func (a *app) printTimeline(list []alert.Alert) {
-	var events []event
+// Event is one line of a [Timeline].
+type Event struct {
+	First   time.Time  `json:"first"`
+	Kind    alert.Kind `json:"kind"`
+	Client  string     `json:"client"`
+	Server  string     `json:"server"`
+	Port    string     `json:"port"`
+	Verdict string     `json:"verdict"`
+	Count   uint64     `json:"count"`
+}
+
+func timelineOf(p cli.Platform, list []alert.Alert) *Timeline {
+	var events []Event
 	seen := map[string]bool{}
 	for _, al := range list {
 		if al.Kind != alert.LateralMovement {
-			events = append(events, a.eventsOf(&al, seen)...)
+			events = append(events, eventsOf(p, &al, seen)...)
 		}
 	}
 	for _, al := range list { // lateral movement comes last, because it repeats the connections of other alerts
 		if al.Kind == alert.LateralMovement {
-			events = append(events, a.eventsOf(&al, seen)...)
+			events = append(events, eventsOf(p, &al, seen)...)
 		}
 	}
-	slices.SortStableFunc(events, func(a, b event) int { return a.at.Compare(b.at) })
-	showClients := slices.ContainsFunc(events, func(e event) bool { return e.client != list[0].Client.Service })
-	header := "FIRST KIND SERVER PORT VERDICT COUNT"
-	if showClients {
-		header = "FIRST KIND CLIENT SERVER PORT VERDICT COUNT"
-	}
-	var rows [][]string
-	for _, e := range events {
-		row := []string{cli.Date(e.at), string(e.kind)}
-		if showClients {
-			row = append(row, quote.Text(e.client))
-		}
-		rows = append(rows, append(row, e.cells...))
-	}
-	fmt.Fprintln(a.Out)
-	a.Table(header, rows)
+	slices.SortStableFunc(events, func(a, b Event) int { return a.First.Compare(b.First) })
+	return &Timeline{events, slices.ContainsFunc(events, func(e Event) bool { return e.Client != list[0].Client.Service })}
 }
 
 // verdictText formats the verdict of merged events. If only some passed, it states when.
@@ -70,10 +62,12 @@ func alertVerdict(al *alert.Alert) string {
 
 // eventsOf returns the events of an alert, and adds its connections to seen. For lateral movement, it omits those that
 // are already in seen.
-func (a *app) eventsOf(al *alert.Alert, seen map[string]bool) (out []event) {
+func eventsOf(p cli.Platform, al *alert.Alert, seen map[string]bool) (out []Event) {
 	if al.Details == nil || len(al.Details.Edges) == 0 {
-		cells := []string{a.nameParty(al.Server), alertPort(*al), alertVerdict(al), fmt.Sprint(al.Count)}
-		return []event{{at: al.First, client: al.Client.Service, cells: cells, kind: al.Kind}}
+		return []Event{{
+			First: al.First, Kind: al.Kind, Client: al.Client.Service, Server: partyName(p, al.Server),
+			Port: alertPort(*al), Verdict: alertVerdict(al), Count: al.Count,
+		}}
 	}
 	anyUnresolved := slices.ContainsFunc(al.Details.Edges, func(e alert.Edge) bool { return e.Passed.IsZero() })
 	for _, e := range al.Details.Edges {
@@ -87,13 +81,15 @@ func (a *app) eventsOf(al *alert.Alert, seen map[string]bool) (out []event) {
 			continue
 		}
 		seen[key] = true
-		server := e.Server
+		server := p.End(e.Server)
 		if e.Name != "" {
 			server += " (" + e.Name + ")"
 		}
-		port := cli.PortWithApp(e.Protocol.String(), e.Port, e.AppProtocol)
-		cells := []string{quote.Text(server), port, verdictText(e.Verdict, e.FirstLetThrough, e.LastLetThrough), fmt.Sprint(e.Count)}
-		out = append(out, event{at: e.First, client: client, cells: cells, kind: al.Kind})
+		out = append(out, Event{
+			First: e.First, Kind: al.Kind, Client: client, Server: server,
+			Port:    cli.PortWithApp(e.Protocol.String(), e.Port, e.AppProtocol),
+			Verdict: verdictText(e.Verdict, e.FirstLetThrough, e.LastLetThrough), Count: e.Count,
+		})
 	}
 	return out
 }

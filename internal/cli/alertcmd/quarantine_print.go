@@ -1,0 +1,108 @@
+package alertcmd
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/cli"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/count"
+)
+
+// maxNames limits the workloads and clients that a sentence names.
+const maxNames = 20
+
+// quarantineName returns the name of a quarantine's service or workload. known are workloads that may include it.
+func quarantineName(p cli.Platform, q api.Quarantine, known []api.QuarantinedWorkload) string {
+	if q.Kind == api.QuarantineOfService {
+		return p.Name(q.Name)
+	}
+	if i := slices.IndexFunc(known, func(w api.QuarantinedWorkload) bool { return w.Name == q.Name }); i >= 0 {
+		return workloadName(p, q.Name, known[i].Service)
+	}
+	return q.Name
+}
+
+func quarantineNames(p cli.Platform, r api.QuarantineResult) []string {
+	return cli.Names(r.Quarantines, func(q api.Quarantine) string { return quarantineName(p, q, r.Workloads) })
+}
+
+// PrintQuarantine prints the result of "quarantine" with an argument. The command prints its two parts around the prompt.
+func PrintQuarantine(v cli.View, r QuarantineResult) {
+	printQuarantinePreview(v, r.QuarantineResult)
+	if !r.DryRun {
+		printQuarantineOutcome(v, r)
+	}
+}
+
+// printQuarantinePreview says what a request covers, and who loses it.
+func printQuarantinePreview(v cli.View, r api.QuarantineResult) {
+	subject := count.List(quarantineNames(v.Platform, r), maxNames)
+	if r.Lifted {
+		v.Prose("The policies and the mode of %s will apply again.", subject)
+		return
+	}
+
+	if r.Quarantines[0].Kind == api.QuarantineOfService {
+		running := cli.Names(r.Workloads, func(w api.QuarantinedWorkload) string { return workloadName(v.Platform, w.Name, w.Service) })
+		subject += " (" + count.List(append(running, "every new replica"), maxNames) + ")"
+	}
+	v.Prose("%s will reach nothing.", subject)
+	if len(r.Clients) == 0 {
+		v.Prose("No client was seen to call it.")
+	} else {
+		v.Prose("These clients lose it: %s.", count.List(cli.Names(r.Clients, v.End), maxNames))
+	}
+	if r.Spared > 0 {
+		v.Prose("%s connected.", cli.Plural(r.Spared, "other replica stays", "other replicas stay"))
+	}
+}
+
+// printQuarantineOutcome ends with the command that lifts a new quarantine.
+func printQuarantineOutcome(v cli.View, r QuarantineResult) {
+	names, first := count.List(quarantineNames(v.Platform, r.QuarantineResult), maxNames), r.Quarantines[0]
+	switch {
+	case r.Complete && r.Lifted:
+		v.Prose("Released: %s.", names)
+	case r.Complete && first.Until.IsZero():
+		v.Prose("In quarantine: %s.", names)
+	case r.Complete:
+		v.Prose("In quarantine until %s: %s.", cli.Date(first.Until), names)
+	}
+
+	label := "To release it: "
+	if first.Alert != "" {
+		label = "To release it, acknowledge the alert, or run: "
+	}
+	for _, x := range r.Advice {
+		v.Verbatim(label, x.Command)
+	}
+}
+
+// PrintQuarantines prints the result of "quarantine" without an argument.
+func PrintQuarantines(v cli.View, list []ListedQuarantine) {
+	if len(list) == 0 {
+		v.Prose("Nothing is in quarantine.")
+		return
+	}
+	var rows [][]string
+	for _, q := range list {
+		rows = append(rows, []string{quarantineName(v.Platform, q.Quarantine, q.Workloads), q.Kind, cli.Age(q.Since), quarantineEnd(q.Quarantine), q.State})
+	}
+	v.Table("NAME KIND AGE ENDS STATE", rows)
+}
+
+func quarantineEnd(q api.Quarantine) string {
+	var ends []string
+	if !q.Until.IsZero() {
+		ends = append(ends, cli.Date(q.Until))
+	}
+	if q.Alert != "" {
+		ends = append(ends, "with alert "+q.Alert)
+	}
+	if q.Reason != "" {
+		ends = append(ends, "with its response")
+	}
+	return cmp.Or(strings.Join(ends, ", or "), "when lifted")
+}
