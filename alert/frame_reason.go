@@ -78,7 +78,7 @@ func describeForgery(c *Case, own bool) string {
 	case !c.OwnMAC:
 		return fmt.Sprintf("%s with sender %s and address %s, neither of which is its own", frame(r), mac, r.Client)
 	case !r.Client.IsValid():
-		return frame(r) + "; only IP and ARP may leave a workload"
+		return frame(r) + "; only IP and ARP may be sent"
 	case !own:
 		return fmt.Sprintf("%s with sender address %s, which is not its own", frame(r), r.Client)
 	case r.EtherType == etherIPv6:

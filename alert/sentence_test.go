@@ -26,7 +26,7 @@ func TestFrameSentences(t *testing.T) {
 		{"a redirect", flow.Record{Client: linkLocal, EtherType: 0x86dd, Protocol: identity.ICMPv6, Port: 137}, true, "sent a redirect, which would divert its neighbours' packets"},
 		{"for another's address", flow.Record{Client: linkLocal, EtherType: 0x86dd, Protocol: identity.ICMPv6, Port: 136}, true, "sent a neighbour advertisement for an address or a MAC that is not its own"},
 		{"a routing header", flow.Record{Client: linkLocal, EtherType: 0x86dd, Protocol: identity.TCP, Port: 80}, true, "sent an IPv6 frame with a routing header"},
-		{"a VLAN tag", flow.Record{EtherType: 0x8100}, true, "sent a VLAN-tagged frame; only IP and ARP may leave a workload"},
+		{"a VLAN tag", flow.Record{EtherType: 0x8100}, true, "sent a VLAN-tagged frame; only IP and ARP may be sent"},
 	} {
 		tt.r.Event, tt.r.SourceMAC = flow.Spoof, [6]byte{2, 0, 0, 0, 0, 9}
 		a := spoof(&Case{Record: tt.r, Workload: me, OwnMAC: tt.ownMAC})

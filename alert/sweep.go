@@ -113,8 +113,8 @@ func (s *sweep) alert(latest *Alert) Alert {
 	if s.verdict != policy.Deny {
 		outcome = "policy denies them, but some were let through"
 	}
-	a.Reason = fmt.Sprintf("%s tried %d ports of %s in %s that it never used before; %s", a.Client.name(), a.Ports,
-		count.Of(len(services), "service", "services"), count.Of(len(namespaces), "namespace", "namespaces"), outcome)
+	servers := count.Of(len(services), "service", "services") + a.choose(" in "+count.Of(len(namespaces), "namespace", "namespaces"), "")
+	a.Reason = fmt.Sprintf("%s tried %d ports of %s that it never used before; %s", a.Client.name(), a.Ports, servers, outcome)
 	review := a.Suggest(command.Review(a.Client.service()), advice.Inspect)
 	a.Advice = fmt.Sprintf("find out what runs in %s; to list its attempts: %s", a.Client.name(), review)
 	return a

@@ -43,7 +43,7 @@ func (h *Handler) adoptJournal(ctx context.Context, journal cni.Journal) {
 			defer h.learnAdopted(id, nil) // once all of them have their identity
 			a := h.missingRulesAlert(h.index.View().Workload(id))
 			a.Reason = fmt.Sprintf("%s ran without rules from %s: the daemon was unreachable (%s); its rules are active now",
-				a.Client.Workload, p.Time.UTC().Format(time.RFC3339), p.Cause)
+				clientName(a), p.Time.UTC().Format(time.RFC3339), p.Cause)
 			a.Advice = "set failurePolicy to closed in the conflist, or find out why the daemon was down"
 			if p.Grace {
 				a.Advice = "enforcement began while the daemon was down; find out why it was down"

@@ -3,6 +3,7 @@ package attach
 import (
 	"cmp"
 	"fmt"
+	"path"
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/alert"
@@ -56,7 +57,7 @@ func (h *Handler) unenforcedAlert(cand candidate) alert.Alert {
 	name := cand.row.Namespace + "/" + cand.row.Name
 	a := h.missingRulesAlert(cand.identity)
 	a.Reason = fmt.Sprintf("%s runs without rules although %s enforces: %s; %s",
-		name, cand.row.Service, cand.row.Reason, cmp.Or(cand.row.Error, cand.row.Waits))
+		cmp.Or(clientName(a), name), cmp.Or(a.Client.DisplayName, cand.row.Service), cand.row.Reason, cmp.Or(cand.row.Error, cand.row.Waits))
 	a.Advice = fmt.Sprintf("%s, or restart it: %s", a.Suggest(command.Adopt(name), advice.Repair), cand.row.Restart)
 	return a
 }
@@ -68,7 +69,7 @@ func (h *Handler) alertUnchained(cand *candidate) {
 	}
 	a := h.missingRulesAlert(cmp.Or(h.index.View().Workload(cand.ID), h.identityOf(cand))) // it may have ended
 	a.Reason = fmt.Sprintf("%s ran without rules from %s: %s; its rules are active now",
-		a.Client.Workload, cand.Since.UTC().Format(time.RFC3339), cand.row.Reason)
+		clientName(a), cand.Since.UTC().Format(time.RFC3339), cand.row.Reason)
 	a.Advice = h.unchainedAdvice(cand)
 	h.alerts.Send(a)
 }
@@ -104,4 +105,12 @@ func (h *Handler) missingRulesAlert(w *identity.Workload) alert.Alert {
 	a.Severity = alert.High
 	a.Breaks = ""
 	return a
+}
+
+// clientName names the workload of an alert. A container has the name that its engine shows.
+func clientName(a alert.Alert) string {
+	if a.Client.DisplayName != "" {
+		return path.Base(a.Client.Workload)
+	}
+	return a.Client.Workload
 }

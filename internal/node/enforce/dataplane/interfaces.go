@@ -60,7 +60,7 @@ func (w *workload) followHostEnds() {
 			Severity: alert.High,
 			Why: "only a process on the node can do this; on kernels that bind chains to interface names, " +
 				"the guard was inactive for up to a second, while the namespace rules stayed active",
-			Advice: "find out what renames interfaces on this node (a udev rule or a .link file) and exclude container interfaces",
+			Advice: "find out what renames interfaces on this machine (a udev rule or a .link file) and exclude container interfaces",
 		})
 	}
 }

@@ -112,6 +112,6 @@ func (d *Detector) alertDrift(at time.Time, drift *firewall.Drift) {
 		What:   drift.Error(),
 		Why:    "they differed " + possiblySince(drift.Since),
 		Table:  "inet " + firewall.TableName,
-		Advice: "find the root process that changes nftables on this node; a container cannot change these tables",
+		Advice: "find the root process that changes nftables on this machine; a container cannot change these tables",
 	})
 }
