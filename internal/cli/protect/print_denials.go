@@ -32,8 +32,7 @@ func (r *run) printDenials() {
 			seen = ""
 		}
 		tone, label := terminal.Loss, "blocked  "
-		passesNow := r.Facts.Team && d.State == rollout.StateHeld // even if it was denied before the trial
-		if d.Waiver != "" && (d.Denied == 0 || passesNow) {
+		if d.Passed {
 			tone, label = terminal.Warning, "passed  "
 		}
 		r.out().Toned(tone, label, "%s%s: %s", rollout.EdgeText(r.env.ShowEdge(d.Edge)), seen, d.Reason)
@@ -50,16 +49,16 @@ func (r *run) printDenials() {
 	}
 }
 
-// printAcceptAll prints one line that allows the held connections among those shown.
+// printAcceptAll prints one line that allows the calls of trials among those shown.
 func (r *run) printAcceptAll(shown []rollout.Denial) {
 	var commands []string
 	for _, d := range shown {
-		if d.State == rollout.StateHeld && d.Waiver != "" && d.Rule == "" && d.Sweep == "" && !d.UnknownPod {
+		if d.KeptByTrial() {
 			commands = append(commands, rollout.AllowCommand(d.HeldEdge, r.Facts.Words.Name).Out(r.Opts.Out).String())
 		}
 	}
 	if len(commands) > 1 {
-		r.out().Prose("To allow the %d that passed: %s", len(commands), terminal.Verbatim(strings.Join(commands, " && ")))
+		r.out().Prose("To allow the %d that passed in a trial and came from a service: %s", len(commands), terminal.Verbatim(strings.Join(commands, " && ")))
 	}
 }
 

@@ -33,6 +33,7 @@ type Denial struct {
 	api.HeldEdge
 	Commands []string `json:"commands,omitempty"` // any one of them settles it
 	Sweep    string   `json:"sweep,omitempty"`    // the ID of the alert about the sweep that it is part of
+	Passed   bool     `json:"passed,omitempty"`   // a waiver has let it pass, and it was not blocked
 }
 
 // denials returns the open denials of the selected services, first those of trials, then those most likely to be an
@@ -43,6 +44,8 @@ func (f *Facts) denials(o *Options) (open []Denial, futile int) {
 			continue
 		}
 		d := Denial{HeldEdge: byName(e), Sweep: f.sweepOf(e)}
+		passesNow := f.Team && e.State == StateHeld // even if it was denied before the trial
+		d.Passed = e.Waiver != "" && (e.Denied == 0 || passesNow)
 		deniersOutsideRun := slices.DeleteFunc(slices.Clone(e.DeniedBy), o.Selects)
 		switch {
 		case e.Futile:
@@ -79,6 +82,7 @@ func (f *Facts) lookupDenial(l api.DeniedLookup, o *Options) Denial {
 	d := Denial{HeldEdge: api.HeldEdge{Edge: edge, State: l.State, Reason: l.Reason}}
 	if l.Trial {
 		d.Waiver = string(flow.ByTemporaryRule)
+		d.Passed = true
 	}
 
 	client := f.Words.Name(l.Client)
@@ -128,6 +132,13 @@ func (d Denial) fromOutside() bool { return !strings.Contains(d.Client, "/") }
 // OfTrial reports whether the connection has passed because of a trial or another rule that expires. It breaks when that
 // ends.
 func (d Denial) OfTrial() bool { return flow.Waiver(d.Waiver) == flow.ByTemporaryRule }
+
+// KeptByTrial reports whether a user may allow the call unread, together with the others of a trial. A call that passed for
+// another reason, or that came from outside, may be an attack.
+func (d Denial) KeptByTrial() bool {
+	canBeAllowed := d.State == StateHeld && d.Rule == "" && d.Sweep == "" && !d.UnknownPod
+	return d.OfTrial() && d.Passed && !d.fromOutside() && canBeAllowed
+}
 
 // FirstDenials returns the denials that are shown: all of a trial, and the first of each client.
 func FirstDenials(all []Denial) (shown []Denial) {

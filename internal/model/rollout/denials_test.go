@@ -1,0 +1,33 @@
+package rollout
+
+import (
+	"testing"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/flow"
+)
+
+func TestOnlyCallsOfATrialAreAllowedTogether(t *testing.T) {
+	for _, tt := range []struct {
+		name, client string
+		waiver       flow.Waiver
+		denied       uint64
+		passed, kept bool
+	}{
+		{"a call of the trial", "shop/migrate", flow.ByTemporaryRule, 0, true, true},
+		{"blocked as well", "shop/migrate", flow.ByTemporaryRule, 1, false, false},
+		{"from outside during the trial", "198.51.100.66", flow.ByTemporaryRule, 0, true, false},
+		{"under the emergency switch", "shop/web", flow.BySwitch, 0, true, false},
+		{"under the switch, and blocked since", "198.51.100.66", flow.BySwitch, 3, false, false},
+		{"before its rules were active", "shop/web", flow.ByMissingRules, 0, true, false},
+	} {
+		edge := api.Edge{Client: tt.client, Server: "shop/db", Protocol: "TCP", Port: 5432, Count: 1, Denied: tt.denied}
+		held := api.HeldEdge{Edge: edge, State: StateHeld, Waiver: string(tt.waiver), DeniedBy: []string{"shop/db"}}
+		f := &Facts{Review: api.Review{Held: []api.HeldEdge{held}}}
+
+		list, _ := f.denials(&Options{Selects: func(string) bool { return true }})
+		if d := list[0]; d.Passed != tt.passed || d.KeptByTrial() != tt.kept {
+			t.Errorf("%s: got passed %t and kept %t, want %t and %t", tt.name, d.Passed, d.KeptByTrial(), tt.passed, tt.kept)
+		}
+	}
+}
