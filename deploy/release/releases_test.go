@@ -141,7 +141,7 @@ func releaseWithHook(w *workstation) {
 	trial := w.run("kubectl bulkhead protect -n staging --trial 30m migrate api --yes", "staging/migrate does not exist yet")
 	w.run("helm upgrade -n staging " + secondRelease)
 	out := w.await(w.printed(trial, "Next:"), "staging/migrate → staging/db TCP/8080", "staging/api → staging/cache TCP/8080")
-	w.run(w.printed(out, "To allow the 2 that passed:"), "allowed")
+	w.run(w.printed(out, "To allow the 2 calls that services made in a trial:"), "allowed")
 
 	endTrial(w, trial)
 	w.run("helm upgrade -n staging " + secondRelease)

@@ -32,8 +32,11 @@ func TestOnlyAcceptedIsAdded(t *testing.T) {
 	s.expect("web db 80 allow", "web db 81 allow")
 	s.await("bulkhead review", "shop/db TCP/80", "shop/db TCP/81", "the emergency switch let it pass")
 	s.run(0, "bulkhead mode --lift --yes", "2 connections that policy denies passed under the switch")
-	s.run(0, protectShop+" --yes", "passed  shop/web → shop/db TCP/80", "run: bulkhead allow shop/web shop/db TCP/81",
-		"To allow the 2 that passed: bulkhead allow shop/web shop/db TCP/8", "2 calls need your decision")
+	out := s.run(0, protectShop+" --yes", "passed  shop/web → shop/db TCP/80", "run: bulkhead allow shop/web shop/db TCP/81",
+		"2 calls need your decision")
+	if strings.Contains(out, " && bulkhead allow") {
+		t.Errorf("got one line that allows the calls which passed under the switch, want a decision for each:\n%s", out)
+	}
 
 	s.run(0, "bulkhead review accept shop/web shop/db TCP/81", "bulkhead allow shop/web shop/db TCP/81")
 	s.run(0, protectShop+" --yes", "shop/web  shop/db TCP/81", "1 call needs your decision")
@@ -119,7 +122,7 @@ func TestTrialCallsNeedDecision(t *testing.T) {
 	s.run(0, "bulkhead protect shop/job --trial 1h --yes")
 	s.expect("job db 80 allow", "job api 80 allow")
 	s.await("bulkhead review", "shop/db TCP/80", "shop/api TCP/80", "only a rule that expires allowed it")
-	s.await(protectShop+" --yes", "To allow the 2 that passed: bulkhead allow shop/job ", " && bulkhead allow shop/job ")
+	s.await(protectShop+" --yes", "To allow the 2 calls that services made in a trial: bulkhead allow shop/job ", " && bulkhead allow shop/job ")
 	s.run(0, "bulkhead review accept shop/job shop/db TCP/80")
 	s.await(protectShop+" --yes", "shop/job  shop/db TCP/80")
 	s.run(0, "bulkhead policy delete --yes $(bulkhead policy get -o name | grep trial)")

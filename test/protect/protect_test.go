@@ -134,8 +134,10 @@ func (s *shop) answer(lines ...string) string {
 	var out bytes.Buffer
 	env := cli.NewEnv(strings.NewReader(strings.Join(lines, "\n")+"\n"), &out, &out)
 	env.Interactive, env.Output = true, "table"
-	_, err := protect.Run(s.t.Context(), env, rollout.Options{Namespace: "shop", Scope: command.Protect().In("shop"), Accept: []string{"traffic"},
-		Selects: func(service string) bool { return strings.HasPrefix(service, "shop/") }})
+	_, err := protect.Run(s.t.Context(), env, protect.Options{Options: rollout.Options{
+		Namespace: "shop", Scope: command.Protect().In("shop"), Accept: []string{"traffic"},
+		Selects: func(service string) bool { return strings.HasPrefix(service, "shop/") },
+	}})
 	if s.t.Logf("answers %q:\n%s", lines, &out); err != nil {
 		s.t.Fatal(err)
 	}

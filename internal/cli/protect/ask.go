@@ -3,7 +3,6 @@ package protect
 import (
 	"context"
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
@@ -33,9 +32,6 @@ func (r *run) askReviews(ctx context.Context) (decided bool, err error) {
 			return false, err
 		}
 		decided = true
-		if decision == "accept" {
-			r.allowed = append(r.allowed, api.Connection{Client: e.Client, Server: e.Server, Protocol: e.Protocol, Port: e.Port})
-		}
 		r.out().Item(indent, "to reverse it: %s", opposite(r.Facts.Call(e.Edge)))
 		r.paragraph()
 	}
@@ -60,26 +56,22 @@ func (r *run) ask(question string) string {
 	return strings.ToLower(strings.TrimSpace(line))
 }
 
-// isAgreed reports whether a batch only writes calls that the user has allowed at the prompts of this run. Like
-// "bulkhead allow", it then needs no confirmation.
-func (r *run) isAgreed(b rollout.Batch) bool {
-	isAllowed := func(rule api.ProposedRule) bool {
-		isOther := func(c api.Connection) bool {
-			return !slices.Contains(r.allowed, c) || (rule.Peer != c.Client && rule.Peer != c.Server)
+// risksOfConfirmation returns the values of --accept that a confirmation stands for: little traffic, which the plan states
+// before the prompt. That is the only blocker of a stopped service whose start was not seen, so such a one keeps it.
+func (r *run) risksOfConfirmation() (values []string) {
+	for _, m := range r.Facts.Modes {
+		learning := r.Facts.Learning[m.Service]
+		if !learning.Ready && (m.Workloads > 0 || learning.StartSeen) {
+			values = append(values, rollout.RiskTraffic+":"+m.Service)
 		}
-		return rule.Basis == api.BasisAccepted && len(rule.Evidence) > 0 && !slices.ContainsFunc(rule.Evidence, isOther)
 	}
-	step := b.Steps[0]
-	if len(b.Steps) > 1 || step.Action != rollout.Update || len(step.Rules) == 0 || len(step.Consequences) > 0 || r.Opts.Out != "" {
-		return false
-	}
-	return !slices.ContainsFunc(step.Rules, func(rule api.ProposedRule) bool { return !isAllowed(rule) })
+	return values
 }
 
 // confirm asks the user whether to take a batch. Without a terminal, --yes decides.
 func (r *run) confirm(b rollout.Batch) bool {
 	if r.terminal == nil {
-		return r.Opts.Yes
+		return r.flags.Yes
 	}
 	title := r.title(b.Steps)
 	if b.OnlyPatch {
@@ -92,9 +84,6 @@ func (r *run) confirm(b rollout.Batch) bool {
 		}
 		for _, step := range b.Steps {
 			if answer == "d" {
-				if r.omitsRemoved(step) {
-					r.printRemoved(step)
-				}
 				r.printRules(step)
 				cli.PrintEffectLines(r.out(), "", cli.EffectLines(r.env.ShowEffect(&step.Effect)))
 			} else {

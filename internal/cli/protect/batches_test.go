@@ -99,24 +99,15 @@ func TestWhatBlocksHasItsOwnConfirmation(t *testing.T) {
 	}
 }
 
-func TestBriefTrialsAreEnforcedTogether(t *testing.T) {
-	s := newShop(t)
-	s.protect("", "--yes")
-	s.start("shop/web")
-	s.dial(call{"shop/web", "198.51.100.7", 443})
-
-	s.protect("y\ny\n", "", "Write 1 policy in mode alert? [", "!Enforce", "repeat: bulkhead protect")
-	s.protect("y\n", "", "Enforce the policies of shop/api, shop/db, shop/web? [", finished)
-}
-
-func TestAllowedCallCostsNoRunOfNarrowing(t *testing.T) {
+func TestAllowedCallPrecedesNarrowing(t *testing.T) {
 	s := newShop(t)
 	s.apply("alert", networkPolicy("db", "podSelector: {matchLabels: {app: db}}, ingress: [{from: [{podSelector: {}}]}]"))
 	s.dial(strangerCall)
 	s.Observer.ReviewNow()
 
-	s.protect("a\nnarrow\ny\n", "", "Now allowed: calls to shop/db from staging/api", "!Add the allowed calls", "try narrower")
-	s.protect("y\n", "", "narrow those of shop/db? [", finished)
+	s.protect("a\ny\n", "", "Now allowed: calls to shop/db from staging/api", "Add the allowed calls", "!Narrow")
+	s.protect("narrow\ny\ny\n", "", "Try narrower policies", "Enforce the policies of shop/api? [", "!--answer")
+	s.protect("y\n", "", "Narrow and enforce the policies of shop/db? [", finished)
 	s.start("shop/new")
 	s.expect(true, apiCall, strangerCall)
 	s.expect(false, call{"shop/new", "shop/db", 5432})
@@ -130,6 +121,6 @@ func TestCallAllowedElsewhereIsConfirmed(t *testing.T) {
 	s.Observer.ReviewNow()
 	s.decideEdge("accept", other)
 
-	s.protect("a\nn\n", "", "Add the allowed calls to the policies of shop/db? [", "!Done.")
+	s.protect("a\nn\n", "", "Add the allowed calls to the policies of shop/db, and", "TCP/22, TCP/5432", "!Done.")
 	s.expect(false, strangerCall, other)
 }

@@ -47,7 +47,7 @@ The exit code is 0 if every service is enforced, and 4 if steps remain.`
 
 // flags are the values of the command's flags.
 type flags struct {
-	rollout.Options
+	Options
 	takeOver      bool
 	answers       []string
 	routes, prune bool
@@ -123,7 +123,7 @@ func (v *flags) runTakeOver(cmd *cobra.Command, env *cli.Env, names []string) er
 }
 
 // options validates the flags and the named services, and converts them to the options of a run.
-func (v *flags) options(cmd *cobra.Command, env *cli.Env, names []string) (o rollout.Options, err error) {
+func (v *flags) options(cmd *cobra.Command, env *cli.Env, names []string) (o Options, err error) {
 	o = v.Options
 	o.Yes = o.Yes && !o.DryRun
 	o.Details, _ = cmd.Flags().GetBool("details")
@@ -139,7 +139,7 @@ func (v *flags) options(cmd *cobra.Command, env *cli.Env, names []string) (o rol
 	if o.Requested, err = v.requested(env); err != nil {
 		return o, cli.Usage(cmd, "%v", err)
 	}
-	if err := checkScope(cmd, env, &o, names, len(v.answers)); err != nil {
+	if err := checkScope(cmd, env, &o.Options, names, len(v.answers)); err != nil {
 		return o, err
 	}
 
@@ -153,7 +153,7 @@ func (v *flags) options(cmd *cobra.Command, env *cli.Env, names []string) (o rol
 	if o.Answers, err = proposal.Parse(answers); err != nil {
 		return o, cli.Usage(cmd, "--answer %v", err)
 	}
-	err = selectScope(cmd.Context(), env, &o, names)
+	err = selectScope(cmd.Context(), env, &o.Options, names)
 	return o, err
 }
 

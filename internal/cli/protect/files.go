@@ -61,7 +61,7 @@ func writeDocuments(out io.Writer, dir string, docs []rollout.Document) error {
 // openFolder compares the output directory with the active policies. It reads which policies it has, and the answers in
 // them, which may not be applied yet.
 func (r *run) openFolder(ctx context.Context) (err error) {
-	if r.staleFolder, err = r.env.CheckFolder(ctx, r.Opts.Out, !r.Opts.Yes && !r.Opts.DryRun); err != nil {
+	if r.staleFolder, err = r.env.CheckFolder(ctx, r.Opts.Out, !r.flags.Yes && !r.flags.DryRun); err != nil {
 		return err
 	}
 	if r.Owners, err = newOwners(r.env, r.Opts.Out); err != nil || r.Opts.Out == "" {

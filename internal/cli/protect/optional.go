@@ -26,10 +26,10 @@ func (r *run) takeOnly(ctx context.Context) error {
 	routes := r.Opts.Requested[0] == rollout.Routes
 	r.changed = !routes // which need no measurement
 	err := r.takeRequested(ctx)
-	if err == nil && routes && r.Opts.Out == "" && len(r.Report.Steps) == 0 && r.Opts.Yes {
+	if err == nil && routes && r.Opts.Out == "" && len(r.Report.Steps) == 0 && r.flags.Yes {
 		err = r.acceptRoutes(ctx)
 	}
-	r.Conclude()
+	r.conclude()
 	return err
 }
 
@@ -74,11 +74,27 @@ func (r *run) planOptional(ctx context.Context, action rollout.Action) (plan rol
 		plan, err = r.PlanCloseNode(ctx, &now)
 		return plan, "", err
 	}
-	seen, err := r.env.RawClient().Lookups(ctx)
-	if err == nil {
-		plan, err = r.PlanLookups(ctx, &now, seen)
-	}
+	plan, err = r.planLookups(ctx, &now)
 	return plan, "", err
+}
+
+// planLookups plans the lists of names, with the answers of a terminal.
+func (r *run) planLookups(ctx context.Context, now *rollout.Facts) (rollout.Plan, error) {
+	seen, err := r.env.RawClient().Lookups(ctx)
+	if err != nil {
+		return rollout.Plan{}, err
+	}
+	for {
+		plan, err := r.PlanLookups(ctx, now, seen)
+		if err != nil {
+			return plan, err
+		}
+		typed := r.askQuestions(plan.Questions)
+		if len(typed) == 0 {
+			return plan, nil
+		}
+		maps.Copy(r.Opts.Answers, typed)
+	}
 }
 
 // noteOutdated notes the routes that lack rules and the rules that nothing needs, with the commands that correct them.

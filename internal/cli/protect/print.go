@@ -101,7 +101,7 @@ func (r *run) printTotals() {
 		r.out().Prose("The policies of %s allow calls that were never made.", services(wide))
 	}
 
-	if r.Opts.Details && len(all) > 0 {
+	if r.flags.Details && len(all) > 0 {
 		r.paragraph()
 		r.env.Table("SERVICE STATE", rows)
 		r.printed = true
@@ -130,7 +130,7 @@ func (r *run) printNotes() {
 
 // newNotes returns the notes to show that were not printed yet, and the number of those that need --details.
 func (r *run) newNotes() (notes []string, more int) {
-	notes, more = r.ShownNotes()
+	notes, more = r.ShownNotes(r.flags.Details)
 	return slices.DeleteFunc(slices.Clone(notes), func(note string) bool { return slices.Contains(r.noted, note) }), more
 }
 

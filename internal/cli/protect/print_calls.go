@@ -37,7 +37,7 @@ func (r *run) printCalls(rules []api.ProposedRule) {
 	rules = slices.DeleteFunc(r.env.ShowRules(rules), func(x api.ProposedRule) bool { return x.Basis == api.BasisClosed })
 	others := slices.DeleteFunc(slices.Clone(rules), func(x api.ProposedRule) bool { return x.Basis == api.BasisObserved })
 	hidden := len(rules) - len(others)
-	if hidden > maxObserved && !r.Opts.Details {
+	if hidden > maxObserved && !r.flags.Details {
 		rules = others
 		r.out().Prose("This plan has %d rules for calls that were seen. To list them, add --details.", hidden)
 	}

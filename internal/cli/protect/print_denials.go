@@ -58,7 +58,7 @@ func (r *run) printAcceptAll(shown []rollout.Denial) {
 		}
 	}
 	if len(commands) > 1 {
-		r.out().Prose("To allow the %d that passed in a trial and came from a service: %s", len(commands), terminal.Verbatim(strings.Join(commands, " && ")))
+		r.out().Prose("To allow the %d calls that services made in a trial: %s", len(commands), terminal.Verbatim(strings.Join(commands, " && ")))
 	}
 }
 

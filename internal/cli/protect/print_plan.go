@@ -44,7 +44,6 @@ func (r *run) printPlan(b rollout.Batch) {
 	for _, step := range b.Steps {
 		r.printEdits(step)
 	}
-	r.printNarrowed(b.Steps)
 	r.printEffect(b)
 	for _, line := range distinct(scope) {
 		r.out().Item("note: ", "%s", line)
@@ -63,15 +62,13 @@ func distinct(list []string) []string { return cli.Names(list, func(s string) st
 
 // printEdits prints what a step takes from the active policies, and the decisions and lookups that it overrides.
 func (r *run) printEdits(step *rollout.Step) {
-	if !r.omitsRemoved(step) {
-		r.printRemoved(step)
-	}
-	if len(step.Rules) == 0 || r.Opts.Details { // otherwise the table of calls has them
+	r.printRemoved(step)
+	if len(step.Rules) == 0 || r.flags.Details { // otherwise the table of calls has them
 		for _, text := range step.Adds {
 			r.out().Toned(terminal.Gain, "adds: ", "%s", text)
 		}
 	}
-	if r.Opts.Details {
+	if r.flags.Details {
 		r.printRules(step)
 	}
 
@@ -92,29 +89,9 @@ func (r *run) printEdits(step *rollout.Step) {
 	}
 }
 
-// omitsRemoved reports whether the rules that a step removes are details. A user has seen those of a narrowing in its question.
-func (r *run) omitsRemoved(step *rollout.Step) bool {
-	return r.isBriefTerminal() && (step.Action == rollout.TryNarrow || len(step.Narrows) > 0)
-}
-
-func (r *run) isBriefTerminal() bool { return r.terminal != nil && !r.Opts.Details }
-
 func (r *run) printRemoved(step *rollout.Step) {
 	for _, text := range step.Removes {
 		r.out().Toned(terminal.Loss, "removes: ", "%s", text)
-	}
-}
-
-// printNarrowed names the policies whose removed rules are not listed.
-func (r *run) printNarrowed(steps []*rollout.Step) {
-	var names []string
-	for _, step := range steps {
-		if r.omitsRemoved(step) {
-			names = ordered.Union(names, step.Narrows)
-		}
-	}
-	if len(names) > 0 {
-		r.out().Prose("This narrows %s.", rollout.List(names))
 	}
 }
 
@@ -133,7 +110,7 @@ func (r *run) printRules(step *rollout.Step) {
 // follows from the new policies and the removed rules, so it needs --details unless a step edits only a few. On a terminal,
 // the prompt offers it for a narrowing.
 func (r *run) printEffect(b rollout.Batch) {
-	if b.Steps[0].Action == rollout.StartTrial && !r.Opts.Details {
+	if b.Steps[0].Action == rollout.StartTrial && !r.flags.Details {
 		return
 	}
 	narrowed := 0 // services
@@ -146,8 +123,8 @@ func (r *run) printEffect(b rollout.Batch) {
 	var effects []*api.Effect
 	for _, step := range b.Steps {
 		editsFew := slices.Contains([]rollout.Action{rollout.Update, rollout.Revise, rollout.Routes, rollout.Prune}, step.Action) ||
-			(step.Action == rollout.Narrow && narrowed == 1 && r.terminal == nil)
-		if editsFew || r.Opts.Details {
+			(step.Action == rollout.Narrow && narrowed == 1)
+		if editsFew || r.flags.Details {
 			effects = append(effects, &step.Effect)
 		} else {
 			effects = append(effects, gainsOf(&step.Effect))

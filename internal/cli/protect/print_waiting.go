@@ -28,7 +28,7 @@ const maxUndecided = 10
 // printBlockers prints each reason once, with the services that wait for it.
 func (r *run) printBlockers() {
 	all, calls := r.waitGroups(), 0
-	if !r.Opts.Details {
+	if !r.flags.Details {
 		all = slices.DeleteFunc(all, func(g *waitGroup) bool {
 			if g.undecided {
 				calls++
@@ -45,7 +45,7 @@ func (r *run) printBlockers() {
 			services = ordered.Union(services, g.services)
 		}
 		// Where a printed command removes the risk, a terminal shows the way around it only with --details.
-		if risk := groups[0].risk; risk != "" && (r.terminal == nil || r.Opts.Details || !groups[0].hasRemedy) {
+		if risk := groups[0].risk; risk != "" && (r.terminal == nil || r.flags.Details || !groups[0].hasRemedy) {
 			r.out().Item(indent, "to accept the risk: %s", r.Command().Option("--accept", r.acceptValue(risk, services)))
 		}
 	}
@@ -57,7 +57,7 @@ func (r *run) printBlockers() {
 
 func (r *run) printWaitGroup(g *waitGroup) {
 	names := rollout.List(r.env.ShowAll(g.services))
-	if r.Opts.Details {
+	if r.flags.Details {
 		names = strings.Join(r.env.ShowAll(g.services), ", ")
 	} else if g.risk == rollout.RiskStart && g.hasRemedy && r.Opts.Kubernetes { // the restart commands name them
 		names = services(r.env.ShowAll(g.services))

@@ -30,11 +30,11 @@ func TestSharedReasons(t *testing.T) {
 		var out strings.Builder
 		env := cli.NewEnv(nil, &out, &out)
 		env.Output = "table"
-		o := &rollout.Options{Scope: command.Protect().In("shop"), Kubernetes: true, Details: details}
+		o := &rollout.Options{Scope: command.Protect().In("shop"), Kubernetes: true}
 		report.Restarts = nil
-		r := &run{env: env, Run: &rollout.Run{Opts: o, Facts: facts, Report: report}}
+		r := &run{flags: Options{Details: details}, env: env, Run: &rollout.Run{Opts: o, Facts: facts, Report: report}}
 		r.planRestarts(t.Context())
-		r.Conclude()
+		r.conclude()
 		r.printConclusion()
 
 		for text, want := range map[string]int{

@@ -14,30 +14,90 @@ import (
 )
 
 // alwaysAsked has the kinds of question that a terminal asks even if the plan does not depend on them.
-var alwaysAsked = []string{proposal.Published, proposal.Wide, proposal.Proxy, proposal.Unidentified}
+var alwaysAsked = []string{proposal.Published, proposal.Proxy, proposal.Unidentified}
 
-// askQuestions asks the questions about one service. An empty line leaves a question open.
+// eachChoice answers a joint question by asking its parts.
+const eachChoice = "each"
+
+// askQuestions asks those open questions of a plan that are new, and returns the answers. An empty line leaves a question
+// open. The other answers decide whether this run can store one about excess, so those questions come last.
 func (r *run) askQuestions(list []api.Question) proposal.Answers {
+	if r.terminal == nil {
+		return nil
+	}
+	var wide, others []api.Question
+	for _, q := range list {
+		switch kind := proposal.ParseID(q.ID).Kind; {
+		case !q.Open() || slices.Contains(r.asked, q.ID):
+		case kind == proposal.Wide && !r.wideQuestion(q.ID).Premature:
+			wide = append(wide, q)
+		case kind != proposal.Wide && (q.Required || r.flags.Details || slices.Contains(alwaysAsked, kind)):
+			others = append(others, q)
+		}
+	}
+
+	if answers := r.askEach(others); len(answers) > 0 {
+		return answers
+	}
+	if len(wide) > 1 {
+		return r.askTogether(wide)
+	}
+	return r.askEach(wide)
+}
+
+// wideQuestion returns the description of a question about excess. It is zero for any other question.
+func (r *run) wideQuestion(id string) rollout.WideQuestion {
+	for _, q := range r.Report.WideQuestions {
+		if q.ID == id {
+			return q
+		}
+	}
+	return rollout.WideQuestion{}
+}
+
+func (r *run) askEach(list []api.Question) proposal.Answers {
 	answers := proposal.Answers{}
 	for _, group := range r.grouped(list) {
-		q := group[0]
-		if q.Required || r.Opts.Details || slices.Contains(alwaysAsked, proposal.ParseID(q.ID).Kind) {
-			maps.Copy(answers, r.askGroup(group))
-		}
+		maps.Copy(answers, r.askGroup(group))
 	}
 	return answers
 }
 
-// askNarrow implements [rollout.Run.AskNarrow].
-func (r *run) askNarrow(findings []string) string {
+// askTogether asks for one answer to several questions about excess.
+func (r *run) askTogether(list []api.Question) proposal.Answers {
+	var risks []string
+	open := map[string][]string{} // services, by direction
 	r.paragraph()
-	for _, text := range findings {
-		r.out().Prose("%s", text)
+	for _, q := range list {
+		r.asked = append(r.asked, q.ID)
+		wide := r.wideQuestion(q.ID)
+		risks = append(risks, wide.Risks...)
+		for _, text := range wide.Policies {
+			r.out().Prose("%s", text)
+		}
+		for _, direction := range wide.Open {
+			open[direction] = append(open[direction], r.Facts.Words.Name(q.Service))
+		}
 	}
+	for _, direction := range slices.Backward(slices.Sorted(maps.Keys(open))) { // ingress first
+		r.out().Prose("%s", rollout.OpenText(direction, open[direction]))
+	}
+	for _, risk := range distinct(risks) {
+		r.out().Warning("risk: ", "%s", risk)
+	}
+
 	for {
-		answer := r.ask("Allow only the calls that were seen? Type narrow, keep, or each to decide one by one:")
-		if slices.Contains([]string{"", proposal.Narrow, proposal.Keep, rollout.EachChoice}, answer) {
-			return answer
+		switch answer := r.ask("Allow only the calls that were seen? Type narrow, keep, or each to decide one by one:"); answer {
+		case "":
+			return nil
+		case eachChoice:
+			return r.askEach(list)
+		case proposal.Narrow, proposal.Keep:
+			answers := proposal.Answers{}
+			for _, q := range list {
+				answers[q.ID] = answer
+			}
+			return answers
 		}
 		r.out().Prose("To decide later, press Enter.")
 	}
@@ -46,12 +106,15 @@ func (r *run) askNarrow(findings []string) string {
 // askGroup asks for one answer to all of some questions.
 func (r *run) askGroup(group []api.Question) proposal.Answers {
 	answers := proposal.Answers{}
+	for _, q := range group {
+		r.asked = append(r.asked, q.ID)
+	}
 	prompt := r.introduce(group)
 	for {
 		answer := r.ask(prompt)
 		switch {
 		case answer == "":
-		case answer == rollout.EachChoice && group[0].Ports != "" && len(group) > 1:
+		case answer == eachChoice && group[0].Ports != "" && len(group) > 1:
 			for _, q := range group {
 				maps.Copy(answers, r.askGroup([]api.Question{q}))
 			}
@@ -71,7 +134,7 @@ func (r *run) askGroup(group []api.Question) proposal.Answers {
 func (r *run) grouped(list []api.Question) (groups [][]api.Question) {
 	for _, q := range list {
 		i := slices.IndexFunc(groups, func(g []api.Question) bool { return g[0].Service == q.Service && g[0].Ports != "" })
-		if i < 0 || q.Ports == "" || r.Opts.Details {
+		if i < 0 || q.Ports == "" || r.flags.Details {
 			groups = append(groups, []api.Question{q})
 		} else {
 			groups[i] = append(groups[i], q)
@@ -117,7 +180,7 @@ func (r *run) introduce(group []api.Question) (prompt string) {
 	isNew := choices != r.lastChoices
 	r.lastChoices = choices
 
-	if q.Ports == "" || r.Opts.Details {
+	if q.Ports == "" || r.flags.Details {
 		r.paragraph()
 		r.out().Prose("%s", q.Text)
 		for _, c := range q.Choices {
@@ -125,6 +188,12 @@ func (r *run) introduce(group []api.Question) (prompt string) {
 				r.explained = append(r.explained, c)
 				r.out().Item(fmt.Sprintf("%s%-10s ", indent, c.Name+":"), "%s", c.Effect)
 			}
+		}
+		for _, risk := range r.wideQuestion(q.ID).Risks {
+			r.out().Warning("risk: ", "%s", risk)
+		}
+		if proposal.ParseID(q.ID).Kind == proposal.Unidentified {
+			r.out().Prose("Without an answer, these addresses are allowed.")
 		}
 		return "Type " + choices + ":"
 	}
@@ -162,7 +231,7 @@ func (r *run) printOpenQuestions() {
 			r.printed = false
 		}
 		for _, group := range r.grouped(list) {
-			if prompt := r.introduce(group); group[0].Ports != "" && !r.Opts.Details {
+			if prompt := r.introduce(group); group[0].Ports != "" && !r.flags.Details {
 				r.out().Item(indent, "%s", strings.TrimSuffix(prompt, ":"))
 			}
 		}

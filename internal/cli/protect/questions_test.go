@@ -168,15 +168,6 @@ func TestNarrow(t *testing.T) {
 	s.protect("", "--yes", "!To answer", "!Plan: ", finished)
 }
 
-func TestTerminalListsRemovedRulesOnRequest(t *testing.T) {
-	const removed = "removes: every pod → shop/db TCP/9187"
-	s := newWideShop(t)
-	s.protect("narrow\nnobody\ny\n", "", "Done.")
-	s.protect("n\n", "", "This narrows ", "!"+removed, "Nothing was changed.")
-	s.protect("d\ny\n", "", removed, "Done.")
-	s.expect(false, strangerCall)
-}
-
 func TestKeep(t *testing.T) {
 	s := newWideShop(t)
 	s.protect("", "--yes --answer wide:shop/db=keep", "Done.", "!removes")

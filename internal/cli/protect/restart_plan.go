@@ -161,7 +161,7 @@ func (r *run) printRestarts() {
 			heading = "With downtime:"
 		}
 		n := len(services)
-		if n > manyRestarts && !r.Opts.Details {
+		if n > manyRestarts && !r.flags.Details {
 			n = min(n, maxRestarts)
 		}
 		r.out().Prose("%s", heading)

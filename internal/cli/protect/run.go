@@ -9,6 +9,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -19,19 +20,27 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 )
 
+// Options are the arguments of [Run].
+type Options struct {
+	rollout.Options
+	Yes     bool // take the steps without confirmation
+	DryRun  bool // only print the plan
+	Details bool // also ask the questions that have a default
+}
+
 // run is the state of one call of [Run].
 type run struct {
 	*rollout.Run
+	flags    Options // as given; the plans have their own copy
 	env      *cli.Env
 	client   *api.Client
 	terminal *bufio.Reader   // reads the user's replies; nil if the user cannot be asked
 	changed  bool            // a step was applied after the last measurement
 	taken    []*rollout.Step // in the order in which they were applied
 
-	allowed []api.Connection // at the prompts of this run
-
 	staleFolder bool // applying the output directory would revert changes of the active policies
 
+	asked       []string       // the IDs of the questions so far
 	followUps   []api.Question // printed with the open questions
 	explained   []api.Choice   // so far
 	noted       []string       // the notes that were printed
@@ -43,15 +52,14 @@ type run struct {
 
 // Run takes the next steps of the selected services. It prints the report and returns it. A run
 // that stops midway does so too, with its error.
-func Run(ctx context.Context, env *cli.Env, o rollout.Options) (*rollout.Report, error) {
-	r := &run{env: env, client: env.Client()}
-	r.Run = rollout.NewRun(o, advisor{env})
+func Run(ctx context.Context, env *cli.Env, o Options) (*rollout.Report, error) {
+	r := &run{flags: o, env: env, client: env.Client()}
+	r.Run = rollout.NewRun(o.Options, advisor{env})
 	if err := r.openFolder(ctx); err != nil {
 		return nil, err
 	}
 	if env.Interactive && !o.Yes && !o.DryRun && r.env.PrintsText() {
 		r.terminal = bufio.NewReader(env.In)
-		r.Ask, r.AskNarrow, r.Opts.Attended = r.askQuestions, r.askNarrow, true
 	}
 
 	do, conclusion := r.takeAll, r.printConclusion
@@ -92,14 +100,10 @@ func (r *run) warnOfIgnored() {
 
 // takeAll is a run that takes the next step of every service, and then the optional ones that the flags request.
 func (r *run) takeAll(ctx context.Context) error {
-	decided, err := r.review(ctx)
-	if err != nil {
+	if err := r.review(ctx); err != nil {
 		return err
 	}
 	taken, err := r.withdrawRefused(ctx)
-	if err == nil && decided && r.Opts.Out == "" {
-		err = r.takeUpdates(ctx, &taken)
-	}
 	if err == nil {
 		err = r.takeNext(ctx)
 	}
@@ -122,7 +126,7 @@ func (r *run) takeAll(ctx context.Context) error {
 	if err := r.checkAnswers(ctx); err != nil {
 		return err
 	}
-	r.Conclude()
+	r.conclude()
 	return nil
 }
 
@@ -138,34 +142,49 @@ func (r *run) checkAnswers(ctx context.Context) error {
 	return r.CheckPublishedPorts(ctx, &now)
 }
 
-// review assesses the services, and asks for the decisions that they need. It reports whether the user made one.
-func (r *run) review(ctx context.Context) (decided bool, err error) {
-	if err := r.refresh(ctx); err != nil {
-		return false, err
+// conclude sets whether the run is done, and the command that continues.
+func (r *run) conclude() {
+	next, planned := r.Conclude()
+	if planned && r.terminal == nil {
+		next = next.Yes()
 	}
-	if decided, err = r.askReviews(ctx); err != nil || !decided {
-		return false, err
-	}
-	return true, r.refresh(ctx)
+	r.Report.Next = next.String()
 }
 
-// takeUpdates writes the calls that the user has just allowed ahead of the other steps, so that their services can be
-// narrowed in the same run. It adds that step to taken.
-func (r *run) takeUpdates(ctx context.Context, taken *rollout.Plan) error {
-	if first, err := r.PlanUpdates(ctx); err != nil || !first {
+// review reads the facts, and asks for the decisions that the services need.
+func (r *run) review(ctx context.Context) error {
+	if err := r.refresh(ctx); err != nil {
 		return err
 	}
-	err := r.take(ctx, r.Report.Steps)
-	taken.Steps = append(taken.Steps, slices.DeleteFunc(r.Report.Steps, func(s *rollout.Step) bool { return !s.Taken() })...)
-	if r.Report = rollout.NewReport(); err != nil {
+	if decided, err := r.askReviews(ctx); err != nil || !decided {
 		return err
 	}
 	return r.refresh(ctx)
 }
 
-// takeNext plans the steps of the assessed services, and takes them.
+// plan plans the next steps. A terminal adds only what flags could give, and plans again, so its steps are those of a script.
+func (r *run) plan(ctx context.Context) error {
+	if r.terminal != nil {
+		r.Opts.AcceptOnce = r.risksOfConfirmation()
+	}
+	answers := maps.Clone(r.Opts.Answers)
+	for {
+		r.assess()
+		if err := r.Plan(ctx); err != nil {
+			return err
+		}
+		typed := r.askQuestions(r.Report.Questions)
+		if len(typed) == 0 {
+			return nil
+		}
+		maps.Copy(answers, typed)
+		r.SetAnswers(answers)
+	}
+}
+
+// takeNext plans the steps of the services, and takes them.
 func (r *run) takeNext(ctx context.Context) error {
-	if err := r.Plan(ctx); err != nil {
+	if err := r.plan(ctx); err != nil {
 		return err
 	}
 	r.planRestarts(ctx)
@@ -201,14 +220,23 @@ func (r *run) load(ctx context.Context, assess bool) (err error) {
 	if r.Facts.Emergency { // a run that only edits policies takes its step
 		r.env.Warn("the emergency switch is on, so no policy is enforced until you run: bulkhead mode --lift")
 	}
-	if r.Report = rollout.NewReport(); assess {
+	if assess {
 		r.Facts.FindUnseen(readSmall)
-		r.Report = rollout.Assess(r.Facts, r.Opts)
+		r.assess()
+	} else {
+		r.begin(rollout.NewReport())
 	}
+	return nil
+}
+
+// assess starts a new report with the state of the services.
+func (r *run) assess() { r.begin(rollout.Assess(r.Facts, r.Opts)) }
+
+func (r *run) begin(report *rollout.Report) {
+	r.Report = report
 	if r.staleFolder {
 		r.Report.Waitf("", "%s lacks parts of the active policies", quote.Text(r.Opts.Out))
 	}
-	return nil
 }
 
 // refresh reads the facts, and assesses the services.

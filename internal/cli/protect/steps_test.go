@@ -185,7 +185,7 @@ func TestTrialCallsAreListedFirstAndInFull(t *testing.T) {
 		s.dial(call{"shop/api", "shop/db", 100 + 100*i})
 	}
 
-	out := s.protect("", "", "To allow the 6 that passed")
+	out := s.protect("", "", "To allow the 6 calls that services made in a trial")
 	if strings.Count(out, "\npassed  ") != 6 || strings.LastIndex(out, "\npassed  ") > strings.Index(out, "\nblocked  ") {
 		t.Errorf("want six calls that passed before the first denial:\n%s", out)
 	}

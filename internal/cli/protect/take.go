@@ -16,9 +16,6 @@ import (
 
 // take shows some steps, and applies or writes those that are confirmed: first all that block nothing, and then the others.
 func (r *run) take(ctx context.Context, steps []*rollout.Step) error {
-	if r.isBriefTerminal() {
-		steps = r.LeaveToOwners(ctx, steps)
-	}
 	for len(steps) > 0 {
 		b, rest, err := r.NextBatch(ctx, steps)
 		if err == nil && len(b.Steps) > 0 {
@@ -27,15 +24,14 @@ func (r *run) take(ctx context.Context, steps []*rollout.Step) error {
 		if err != nil {
 			return err
 		}
-		steps = r.Postpone(b, rest)
+		steps = rest
 	}
 	return nil
 }
 
 func (r *run) takeBatch(ctx context.Context, b rollout.Batch) (err error) {
-	if r.isAgreed(b) {
-		r.printEffect(b)
-	} else if r.printPlan(b); !r.confirm(b) {
+	r.printPlan(b)
+	if !r.confirm(b) {
 		return nil
 	}
 	if r.Opts.Out != "" {

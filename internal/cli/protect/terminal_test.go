@@ -122,20 +122,3 @@ func TestWidePoliciesAreAskedTogether(t *testing.T) {
 		})
 	}
 }
-
-func TestJobsWaitForTheFirstRestart(t *testing.T) {
-	for _, running := range []bool{true, false} {
-		s := newScene(t)
-		s.start("shop/report", func(w *identity.Workload) { w.Labels["job-name"] = "report-29981875" })
-		s.start("shop/api", func(w *identity.Workload) { w.Adopted = true })
-		s.work([]call{{"shop/report", "shop/api", 8080}, {"shop/api", "198.51.100.7", 443}})
-		if !running {
-			s.Index.Withdraw("shop/report", identity.SourceCNI)
-		}
-
-		s.accept = ""
-		s.protect("y\n", "", "No service is ready.", "shop/api: the start was not seen", "!Write ")
-		s.accept = "start"
-		s.protect("y\n", "", "Write 2 policies")
-	}
-}

@@ -200,7 +200,7 @@ func TestTranscriptOfTwoNamespaces(t *testing.T) {
 		s.start(service)
 	}
 	s.work(calls)
-	out = x.enter(x.next(out), "narrow", "outside")
+	out = x.enter(x.next(out), "outside", "narrow")
 	s.work(calls)
 	x.enter(x.next(out))
 

@@ -31,7 +31,7 @@ func TestLaterAnswerRemovesOnlyUnidentifiedClient(t *testing.T) {
 	s.expect(false, endedJob)
 }
 
-func TestPostponedAnswerAdmitsNobody(t *testing.T) {
+func TestPostponedAnswerNamesItsDefault(t *testing.T) {
 	s := newShop(t, endedJob)
-	s.protect("\ny\n", "", "Write 1 policy", "shop/db: it needs an answer", "!10.88.0.77  shop/db")
+	s.protect("\nn\n", "", "Without an answer, these addresses are allowed.", "10.88.0.77", "Write 2 policies", "!Done.")
 }

@@ -45,7 +45,7 @@ func Assess(f *Facts, o *Options) *Report {
 
 		if s.Stage != Enforced && !s.urgent {
 			for _, b := range f.Blockers(m, s.Next, o) {
-				s.Block(o.Accept, b)
+				s.Block(o.accepted(), b)
 			}
 		} else if s.Stage == Enforced {
 			s.Blockers = inactive(m)
@@ -54,9 +54,6 @@ func Assess(f *Facts, o *Options) *Report {
 		}
 		r.Services = append(r.Services, s)
 	}
-	if o.Attended {
-		f.holdEarlyJobs(r.Services)
-	}
 	r.Remark(r.Names(), f.clientNotes()...)
 	denials, futile := f.denials(o)
 	r.Denials = denials
@@ -64,26 +61,6 @@ func Assess(f *Facts, o *Options) *Report {
 		r.Remark(nil, futileNote(futile, f.Words))
 	}
 	return r
-}
-
-// holdEarlyJobs gives jobs with little traffic no first policy while every other service waits for its start, as after an
-// installation. The user confirms them with the others, when they have run more often.
-func (f *Facts) holdEarlyJobs(services []*Service) {
-	has := func(list []Blocker, risk string) bool {
-		return slices.ContainsFunc(list, func(b Blocker) bool { return b.Risk == risk })
-	}
-	isJob := func(s *Service) bool { // or stopped
-		return !slices.ContainsFunc(f.Workloads, func(w api.Workload) bool { return w.Service == s.Name && w.Labels["job-name"] == "" })
-	}
-	running := slices.DeleteFunc(slices.Clone(services), isJob)
-	if len(running) == 0 || slices.ContainsFunc(running, func(s *Service) bool { return !has(s.Blockers, RiskStart) }) {
-		return
-	}
-	for _, s := range services {
-		if s.Next == Try && has(s.Accepted, RiskTraffic) {
-			s.Next = ""
-		}
-	}
 }
 
 // selected returns the selected services that run, have run, or are CronJobs.
@@ -221,9 +198,6 @@ func (f *Facts) unready(m api.ServiceMode, o *Options) (out []Blocker) {
 			Risk:     RiskTraffic,
 			Reason:   "too few calls were seen to expect that none is missing; wait for more traffic, and see: bulkhead learn",
 			verbatim: "bulkhead learn",
-
-			// This is the only blocker of a stopped service whose start was not seen.
-			confirmed: o.Attended && (m.Workloads > 0 || learning.StartSeen),
 		}
 		if m.Workloads == 0 {
 			b.Reason = "too few runs were seen; run it again, or wait for its next runs"

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"slices"
-	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/permit"
@@ -56,53 +55,9 @@ func (r *Run) NextBatch(ctx context.Context, steps []*Step) (b Batch, rest []*St
 	return b, rest, nil
 }
 
-// ShortTrial is the time below which a policy has not been tried long enough to see a nightly job.
-const ShortTrial = 24 * time.Hour
-
-// Postpone returns the steps to take after a batch. A user who has just begun to try policies has to come back anyway, and
-// then confirms at once what has been tried only briefly too. Scripts keep their sequence of steps.
-func (r *Run) Postpone(b Batch, rest []*Step) []*Step {
-	began := slices.ContainsFunc(b.Steps, func(s *Step) bool { return s.Tries() && s.Taken() })
-	if !r.Opts.Attended || !began || time.Since(r.Facts.TriedSince(rest)) >= ShortTrial {
-		return rest
-	}
-	isPostponed := func(s *Step) bool { return s.State == Planned && (s.Action.completes() || s.Action == Narrow) }
-	r.Report.Steps = slices.DeleteFunc(slices.Clone(r.Report.Steps), isPostponed)
-	return slices.DeleteFunc(rest, isPostponed)
-}
-
 // isForeign reports whether a step edits a policy of another tool. It will only yield a patch, and must hold back no other.
 func (r *Run) isForeign(ctx context.Context, step *Step) bool {
-	return len(r.foreignPolicies(ctx, step)) > 0
-}
-
-func (r *Run) foreignPolicies(ctx context.Context, step *Step) (names []string) {
-	for _, d := range step.Change.Docs {
-		if r.Opts.Out == "" && d.Edit != nil && !r.editable(ctx, d.Key) {
-			names = append(names, d.Key.String())
-		}
-	}
-	return names
-}
-
-// LeaveToOwners returns some steps without the narrowings that can only yield a patch, so that a user confirms no change
-// that will not happen. The report names their policies instead.
-func (r *Run) LeaveToOwners(ctx context.Context, steps []*Step) []*Step {
-	isLeft := func(s *Step) bool { return s.Action == Narrow && s.State == Planned && r.isForeign(ctx, s) }
-	var names []string
-	for _, step := range steps {
-		if isLeft(step) {
-			names = append(names, r.foreignPolicies(ctx, step)...)
-		}
-	}
-	if len(names) == 0 {
-		return steps
-	}
-
-	r.Report.Waitf("", "only the tool that manages %s can narrow the rules there; the next command prints patches for it", List(names))
-	r.needsPatches = true
-	r.Report.Steps = slices.DeleteFunc(slices.Clone(r.Report.Steps), isLeft)
-	return slices.DeleteFunc(slices.Clone(steps), isLeft)
+	return r.Opts.Out == "" && slices.ContainsFunc(step.Change.Docs, func(d Document) bool { return d.Edit != nil && !r.editable(ctx, d.Key) })
 }
 
 // join gives a batch one request for all of its steps. It reports false if their edits conflict, or if they are safe only

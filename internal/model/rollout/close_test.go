@@ -19,8 +19,9 @@ func TestProjectKeptOpenContinuesWithAllProjects(t *testing.T) {
 	r.exposure.Policies = []api.PolicyExcess{{PolicyName: name, Parts: []api.ExcessPart{{Wide: true}}}}
 	r.Report = &Report{Services: []*Service{{Name: "default/shop-db", Stage: Enforced}}}
 
-	if r.Conclude(); r.Report.Done || r.Report.Next != "bulkhead protect -A" {
-		t.Errorf("got done %t and next %q, want the command for all projects", r.Report.Done, r.Report.Next)
+	next, _ := r.Conclude()
+	if r.Report.Done || next.String() != "bulkhead protect -A" {
+		t.Errorf("got done %t and next %q, want the command for all projects", r.Report.Done, next)
 	}
 }
 

@@ -42,7 +42,8 @@ func (r *Run) completeList(plan *Plan, row api.ServiceLookups, names []string, t
 	q := r.Facts.listQuestion(row.Service, patterns)
 	q.Answer = r.Opts.Answers[q.ID]
 	if q.Answer != "" || len(patterns) > 0 {
-		if q = r.raise(plan, q)[0]; q.Open() {
+		plan.raise(q)
+		if q.Open() {
 			waitf("%s To allow all such names: %s; to allow only those seen so far: %s", q.Text,
 				terminal.Verbatim(r.listCommand(row.Service, q.Choices[0].Name)), terminal.Verbatim(r.listCommand(row.Service, listedChoice)))
 			return nil, false

@@ -131,16 +131,13 @@ func (r *Run) planNarrowed(ctx context.Context, t *narrowTrial, busy map[string]
 	step.Adds = results[0].Added
 	for _, shadow := range t.shadows {
 		before := cmp.Or(r.Facts.active(shadow.Key()), &ActivePolicy{}).YAML
-		for _, x := range without(permissionsIn(before), reasons.Allowed(shadow.parsed)) {
+		removed := without(permissionsIn(before), reasons.Allowed(shadow.parsed))
+		for _, x := range removed {
 			step.Removes = append(step.Removes, fmt.Sprintf("%s (%s)", exposure.Describe(r.Facts.Words, r.Facts.list(shadow.Selects), x), shadow.Key()))
-			step.Narrows = ordered.Union(step.Narrows, []string{shadow.Key().String()})
 		}
-		if shadow.wide && !shadow.tries().Removes {
-			step.Risks = append(step.Risks, shadow.Key().String()+" still restricts future "+r.Facts.Words.Pod()+"s, which lose these permissions too")
+		if shadow.wide && len(removed) > 0 && !shadow.tries().Removes {
+			step.Risks = append(step.Risks, fmt.Sprintf(futureWorkloads, shadow.Key(), r.Facts.Words.Pod()))
 		}
-	}
-	if slices.ContainsFunc(t.shadows, func(p ActivePolicy) bool { return p.tries().Removes }) {
-		step.Narrows = nil // a deleted policy no longer restricts future workloads, so the step is more than a narrowing
 	}
 	err = r.finishNarrowing(ctx, &plan, step, results[0].docs)
 	return plan, err
@@ -216,7 +213,7 @@ func (r *Run) finishNarrowing(ctx context.Context, plan *Plan, step *Step, edits
 		// Other steps of the service are planned already, and these blockers do not hold them back.
 		gate := Service{Name: s.Name, Blockers: held[s.Name]}
 		for _, b := range r.unreadyToNarrow(s.Name) {
-			gate.Block(r.Opts.Accept, b)
+			gate.Block(r.Opts.accepted(), b)
 		}
 		s.Accepted = append(s.Accepted, gate.Accepted...)
 		s.Narrowing = append(s.Narrowing, gate.Blockers...)
@@ -260,16 +257,23 @@ func (r *Run) endangersOtherEngine(plan *Plan, step *Step) bool {
 	if !slices.ContainsFunc(step.Change.Docs, func(d Document) bool { return d.Key.Kind == policy.KindNetworkPolicy }) {
 		return false
 	}
-	for _, engine := range r.Facts.engines {
-		if !engine.Assumed {
-			plan.Waitf("", "the NetworkPolicies are not narrowed, because %s enforces them without Bulkhead's policies; %s",
-				engine.Name, apirow.OtherEngineRemedy(engine))
-			return true
-		}
+	if obstacle := r.Facts.engineObstacle(); obstacle != "" {
+		plan.Waitf("", "%s", obstacle)
+		return true
 	}
 	if r.Opts.Kubernetes {
-		step.Risks = append(step.Risks, "if your network plugin also enforces NetworkPolicies, do not narrow them: "+
-			"it would block calls that only Bulkhead's policies then allow")
+		step.Risks = append(step.Risks, unknownEngine)
 	}
 	return false
+}
+
+// engineObstacle names an engine that is known to enforce NetworkPolicies too, with the remedy, or returns "".
+func (f *Facts) engineObstacle() string {
+	for _, engine := range f.engines {
+		if !engine.Assumed {
+			return fmt.Sprintf("the NetworkPolicies are not narrowed, because %s enforces them without Bulkhead's policies; %s",
+				engine.Name, apirow.OtherEngineRemedy(engine))
+		}
+	}
+	return ""
 }

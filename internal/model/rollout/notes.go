@@ -79,14 +79,14 @@ func (r *Run) RiskText(risk string) terminal.Text {
 
 // ShownNotes returns the notes to print, and counts the standing ones that it leaves out. A run has no memory, so what is
 // new follows from its steps. Once neither a step nor a question is left, the standing notes decide what comes next.
-func (r *Run) ShownNotes() (shown []string, more int) {
+func (r *Run) ShownNotes(details bool) (shown []string, more int) {
 	isSettled := r.Report.Done && !slices.ContainsFunc(r.Report.Questions, api.Question.Open)
 	for _, note := range r.Report.Notes {
 		m := r.Report.messages[note]
 		isNew := slices.ContainsFunc(r.Report.Steps, func(s *Step) bool { return s.Action.completes() && intersect(s.Services, m.services) })
 		switch {
-		case m.ignored || slices.Contains(shown, note) || (m.detail && !r.Opts.Details):
-		case m.standing && !isNew && !r.Opts.Details && len(r.Opts.Requested) == 0 && !isSettled:
+		case m.ignored || slices.Contains(shown, note) || (m.detail && !details):
+		case m.standing && !isNew && !details && len(r.Opts.Requested) == 0 && !isSettled:
 			more++
 		default:
 			shown = append(shown, note)

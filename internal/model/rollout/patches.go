@@ -134,7 +134,7 @@ func (r *Run) additions(ctx context.Context, plan *Plan, s *Service) ([]Document
 		s.Next = Enforce
 		asRunning := api.ServiceMode{Service: s.Name, Workloads: 1}
 		for _, b := range r.Facts.Blockers(asRunning, Enforce, r.Opts) {
-			s.Block(r.Opts.Accept, b)
+			s.Block(r.Opts.accepted(), b)
 		}
 	}
 	return nil, nil

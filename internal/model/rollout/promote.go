@@ -17,6 +17,9 @@ func (f *Facts) tried(service string) []ActivePolicy {
 	})
 }
 
+// ShortTrial is the time below which a policy has not been tried long enough to see a nightly job.
+const ShortTrial = 24 * time.Hour
+
 // TriedSince returns when the newest of the policies that some steps enforce was applied. It is zero if one of their
 // services has tried none.
 func (f *Facts) TriedSince(steps []*Step) (since time.Time) {

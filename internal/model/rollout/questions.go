@@ -1,18 +1,17 @@
 package rollout
 
 import (
-	"cmp"
 	"context"
-	"maps"
 	"slices"
 	"strings"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/proposal"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 )
 
-// decide asks the questions that the next steps depend on. A required question without an answer blocks its service.
+// decide raises the questions that the next steps depend on. A required question without an answer blocks its service.
 // Neither --yes nor --accept answers one.
 func (r *Run) decide(ctx context.Context) (plan Plan, err error) {
 	asked, err := r.decideWide(ctx, &plan)
@@ -73,7 +72,7 @@ func (r *Run) decideRevision(ctx context.Context, plan *Plan, s *Service) error 
 	}
 	for _, q := range questions {
 		if q.Open() && proposal.ParseID(q.ID).Kind == proposal.Proxy {
-			r.raise(plan, q)
+			plan.raise(q)
 		}
 	}
 
@@ -104,53 +103,27 @@ func (r *Run) reviseBeforeNarrowing(ctx context.Context, s *Service) error {
 }
 
 // raiseAll raises the generator's questions that the policy of a service depends on, and returns the required ones that
-// remain open. An answer can lead to further questions.
+// are open.
 func (r *Run) raiseAll(ctx context.Context, plan *Plan, service string) ([]api.Question, error) {
 	namespace, _ := Split(service)
-	for {
-		p, err := r.propose(ctx, proposalKey{namespace: namespace})
-		questions := slices.DeleteFunc(slices.Clone(p.Questions), func(q api.Question) bool {
-			callsRange := proposal.IsAboutRange(q.ID) && r.Opts.Selects(q.Service) &&
-				slices.ContainsFunc(q.Evidence, func(c api.Connection) bool { return c.Client == service })
-			return q.Service != service && !callsRange
-		})
+	p, err := r.propose(ctx, proposalKey{namespace: namespace})
+	questions := slices.DeleteFunc(slices.Clone(p.Questions), func(q api.Question) bool {
+		callsRange := proposal.IsAboutRange(q.ID) && r.Opts.Selects(q.Service) &&
+			slices.ContainsFunc(q.Evidence, func(c api.Connection) bool { return c.Client == service })
+		return q.Service != service && !callsRange
+	})
 
-		answers := len(r.Opts.Answers)
-		if questions = r.raise(plan, questions...); len(r.Opts.Answers) == answers {
-			return slices.DeleteFunc(questions, func(q api.Question) bool { return !q.Open() || !r.waitsFor(q) }), err
-		}
-	}
+	plan.raise(questions...)
+	return slices.DeleteFunc(questions, func(q api.Question) bool { return !q.Open() || !q.Required }), err
 }
 
-// waitsFor reports whether a service waits for the answer to a question. A user who postpones the one about unidentified
-// clients has not agreed to its default, which admits them.
-func (r *Run) waitsFor(q api.Question) bool {
-	return q.Required || (r.Opts.Attended && proposal.ParseID(q.ID).Kind == proposal.Unidentified)
-}
-
-// raise adds questions to a plan, and asks the new and open ones if the user can be asked. It returns all with their answers.
-func (r *Run) raise(plan *Plan, questions ...api.Question) (raised []api.Question) {
-	index := func(id string) int {
-		return slices.IndexFunc(plan.Questions, func(q api.Question) bool { return q.ID == id })
-	}
-	var answers proposal.Answers
-	open := slices.DeleteFunc(slices.Clone(questions), func(q api.Question) bool { return !q.Open() || index(q.ID) >= 0 })
-	if len(open) > 0 && r.Ask != nil {
-		answers = r.Ask(open)
-	}
-	if len(answers) > 0 {
-		maps.Copy(r.Opts.Answers, answers)
-		clear(r.proposals) // they were generated without these answers
-	}
-
+// raise adds the questions that a plan lacks.
+func (p *Plan) raise(questions ...api.Question) {
 	for _, q := range questions {
-		if index(q.ID) < 0 {
-			q.Answer = cmp.Or(answers[q.ID], q.Answer)
-			plan.Questions = append(plan.Questions, q)
+		if !slices.ContainsFunc(p.Questions, func(known api.Question) bool { return known.ID == q.ID }) {
+			p.Questions = append(p.Questions, q)
 		}
-		raised = append(raised, plan.Questions[index(q.ID)])
 	}
-	return raised
 }
 
 // AnswerCommand returns the command that answers a question.
@@ -161,7 +134,11 @@ func (r *Run) AnswerCommand(q api.Question, c api.Choice) string {
 // FollowUps returns the questions that the answer "narrow" would raise, so that one command can answer both. They are not
 // in the report, because no step depends on them yet.
 func (r *Run) FollowUps(ctx context.Context) (out []api.Question) {
-	for _, service := range r.undecided {
+	var services []string
+	for _, w := range r.undecided {
+		services = ordered.Union(services, w.services)
+	}
+	for _, service := range services {
 		questions, _ := r.questionsOf(ctx, service) // the run that needs them reports the error
 		for _, q := range questions {
 			raised := slices.ContainsFunc(r.Report.Questions, func(known api.Question) bool { return known.ID == q.ID })

@@ -5,10 +5,12 @@
 // It changes nothing, and reads only through the interfaces that it is given. A run is a pipeline:
 //
 //   - facts.go reads the facts;
-//   - assess.go derives the stage and the next action of each service, and questions.go asks what evidence cannot decide;
+//   - assess.go derives the stage and the next action of each service, and questions.go raises what evidence cannot decide;
 //   - steps.go builds a step for each action, whose intent is a row of actions.go;
 //   - judge.go previews the step, and holds it back for any other consequence, which remedies.go turns into a blocker;
 //   - batch.go joins the steps that block nothing into one change, and the others into a second.
+//
+// A plan depends only on the facts and the options. A caller that asks a user adds the answers to the options, and plans again.
 //
 // It keeps no state between runs, so a rollout can be interrupted or mixed with other commands.
 package rollout
@@ -37,6 +39,8 @@ type Report struct {
 	Done     bool       `json:"done"` // every service is enforced, and nothing that the user asked for waits
 	Services []*Service `json:"services"`
 	Plan
+	WideQuestions []WideQuestion `json:"wideQuestions,omitempty"` // more about the open questions of that kind
+
 	Restarts []Restart         `json:"restarts,omitempty"` // that the blockers need
 	Denials  []Denial          `json:"denials,omitempty"`
 	Pairs    *api.ServicePairs `json:"pairs,omitempty"` // nil if exposure was not measured
@@ -61,7 +65,8 @@ type Service struct {
 	Excess    int       `json:"excess,omitempty"`    // the number of its excess permissions
 	Narrowing []Blocker `json:"narrowing,omitempty"` // why its narrower policies remain shadows
 
-	urgent bool // its next step waits for no question
+	urgent  bool // its next step waits for no question
+	untried bool // it is not enforced before the next run; see [Run.holdUntried]
 }
 
 // Blocker is a reason why a service does not take its next step.
@@ -77,8 +82,7 @@ type Blocker struct {
 	state    string // the protection status of an enforced service that it blocks, unless that is open
 	verbatim string // the part of the reason that is a command, or may contain one
 
-	silent    bool // the service has no connections
-	confirmed bool // its step states the risk, and the user's confirmation accepts it
+	silent bool // the service has no connections
 }
 
 // AwaitsRun reports whether the blocker is a start or a job that was not seen.
@@ -145,7 +149,6 @@ type Step struct {
 	Policies string             `json:"policies,omitempty"` // YAML
 	Rules    []api.ProposedRule `json:"rules,omitempty"`    // what it allows and closes, and why
 	Removes  []string           `json:"removes,omitempty"`  // permissions of active policies
-	Narrows  []string           `json:"-"`                  // the policies that lose them, if it only narrows
 	Adds     []string           `json:"adds,omitempty"`     // the permissions that replace those
 	Patch    string             `json:"patch,omitempty"`    // the change as YAML, if another tool owns one of the policies
 	Effect   api.Effect         `json:"effect,omitzero"`    // on the permissions of active policies
@@ -206,7 +209,7 @@ func (s *Service) State() string {
 
 // Block records a blocker, unless it is a risk that is accepted for this or all services.
 func (s *Service) Block(accept []string, b Blocker) {
-	if b.confirmed || accepts(accept, b.Risk, s.Name) {
+	if accepts(accept, b.Risk, s.Name) {
 		s.Accepted = append(s.Accepted, b)
 		return
 	}

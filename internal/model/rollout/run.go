@@ -21,21 +21,22 @@ type Options struct {
 	Kubernetes bool            // policies and modes are objects of the Kubernetes API
 
 	Accept []string      // RISK or RISK:SERVICE
-	Yes    bool          // take the steps without confirmation
 	Close  bool          // also close the namespace
 	Out    string        // write files to this directory instead of applying
-	DryRun bool          // only print the plan
 	Idle   time.Duration // after which a permission counts as unused; 0: never
 
-	Requested []Action // the optional steps besides Close; without Close, the run takes no others
-	Attended  bool     // a user confirms each change
+	// AcceptOnce is like Accept for the risks that a service is not ready, but suggested commands do not repeat it.
+	AcceptOnce []string
 
-	Answers proposal.Answers // to questions, by their ID
-	Details bool             // print every rule of a step with its evidence
+	Requested []Action         // the optional steps besides Close; without Close, the run takes no others
+	Answers   proposal.Answers // to questions, by their ID
 
 	Trial         time.Duration // if set, the run only starts a trial
 	TrialServices []string      // stored names; they need not exist
 }
+
+// accepted returns the values that accept the risks of a service that is not ready.
+func (o *Options) accepted() []string { return slices.Concat(o.Accept, o.AcceptOnce) }
 
 // Advisor answers the questions of a run that need the recorded traffic. Its methods change nothing.
 type Advisor interface {
@@ -54,10 +55,6 @@ type Run struct {
 
 	Advisor Advisor
 	Owners  Owners // nil if the run may change every object
-	// Ask returns the user's choices for some of the questions about one service. It is nil if the user cannot be asked.
-	Ask func([]api.Question) proposal.Answers
-	// AskNarrow is like Ask for one answer to several questions about excess. It may also return [EachChoice].
-	AskNarrow func(findings []string) string
 
 	Written proposal.Answers // the answers recorded in the files of the output directory
 
@@ -65,23 +62,29 @@ type Run struct {
 	exposure  api.Exposure
 	exposures map[string]*api.ServiceExposure // by service
 	wide      []*wideness                     // the answered questions about excess that can have a step
+	undecided []*wideness                     // the open ones
 	trials    []*narrowTrial
-	undecided []string // the services of the open questions about excess
 	verbatim  []string // the parts of the risks of steps that are a command, or may contain one
-
-	needsPatches bool // see [Run.LeaveToOwners]
 }
 
 // NewRun returns a run without facts.
 func NewRun(o Options, advisor Advisor) *Run {
-	given := o.Answers
-	o.Answers = proposal.Answers{} // a copy, because the user's choices are added to it
-	maps.Copy(o.Answers, given)
-	return &Run{Opts: &o, Advisor: advisor, proposals: map[proposalKey]api.Proposal{}}
+	r := &Run{Opts: &o, Advisor: advisor}
+	r.SetAnswers(o.Answers)
+	return r
 }
 
-// Plan raises the questions about the assessed services, and adds their next steps to the report.
+// SetAnswers replaces the answers for the next plan.
+func (r *Run) SetAnswers(answers proposal.Answers) {
+	r.Opts.Answers = proposal.Answers{} // a copy, because a plan drops those that have no effect
+	maps.Copy(r.Opts.Answers, answers)
+	r.proposals = map[proposalKey]api.Proposal{}
+}
+
+// Plan raises the questions about the assessed services, and adds their next steps to the report. Each call needs a new
+// assessment.
 func (r *Run) Plan(ctx context.Context) error {
+	r.wide, r.undecided = nil, nil
 	if err := r.Measure(ctx); err != nil {
 		return err
 	}
@@ -95,35 +98,6 @@ func (r *Run) Plan(ctx context.Context) error {
 	}
 	r.noteSideEffects(ctx)
 	return nil
-}
-
-// PlanUpdates adds only the step that gives services their accepted calls, and only if a question about narrowing waits
-// for it. If it reports true, the services need a new assessment before [Run.Plan].
-func (r *Run) PlanUpdates(ctx context.Context) (bool, error) {
-	var updated []string
-	for _, s := range r.Report.Services {
-		if s.Next == Update {
-			updated = append(updated, s.Name)
-		}
-	}
-	if len(updated) == 0 {
-		return false, nil
-	}
-	if err := r.Measure(ctx); err != nil {
-		return false, err
-	}
-	if !slices.ContainsFunc(r.findWide(&Plan{}), func(w *wideness) bool { return intersect(w.services, updated) }) {
-		return false, nil
-	}
-
-	for _, s := range r.Report.Services {
-		if s.Next != Update {
-			s.Next = ""
-		}
-	}
-	plan, err := r.planSteps(ctx)
-	r.Report.Steps = plan.Steps
-	return true, err
 }
 
 // Advance records in the report that a step was applied.
@@ -173,28 +147,26 @@ func (s *Service) Advance(step *Step) {
 // nextAfterEdit is the action that follows an edit of a service's policies, which does not change its stage.
 var nextAfterEdit = map[Stage]Action{Learning: Try, Alert: Enforce}
 
-// Conclude sets whether the run is done, and the command that continues.
-func (r *Run) Conclude() {
+// Conclude sets whether the run is done. It returns the command that continues, if there is one, and whether the run has
+// left steps that only need a confirmation.
+func (r *Run) Conclude() (next command.Command, planned bool) {
 	r.accountForAnswers()
 
-	planned := slices.ContainsFunc(r.Report.Steps, func(s *Step) bool { return s.State == Planned && s.Action != EndTrial && s.Patch == "" })
+	planned = slices.ContainsFunc(r.Report.Steps, func(s *Step) bool { return s.State == Planned && s.Action != EndTrial && s.Patch == "" })
 	continues := slices.ContainsFunc(r.Report.Steps, func(s *Step) bool { return s.State == Written || s.Tries() })
 	cannotClose := r.Opts.Close && ((r.Facts.Team && !r.Facts.CarriesModes() && !r.closed()) || len(r.keptOpenBy()) > 0)
 	stepsRemain := planned || continues || cannotClose
 	unprotected := slices.ContainsFunc(r.Report.Services, func(s *Service) bool { return !s.Protected() || len(s.Narrowing) > 0 })
 	r.Report.Done = !stepsRemain && !unprotected && len(r.Report.Waits) == 0
 	switch {
-	case planned && r.Ask == nil:
-		r.Report.Next = r.Command().Yes().String()
 	case cannotClose && !planned && !continues && !unprotected && r.coversOnlyProject():
 		// Only a run for the whole namespace asks about the policy that keeps the project open.
 		namespace, _ := r.scope()
-		r.Report.Next = r.Facts.protectAll(namespace).String()
-	case r.needsPatches:
-		r.Report.Next = r.Command().Flag("--details").String()
+		next = r.Facts.protectAll(namespace)
 	case !r.Report.Done:
-		r.Report.Next = r.Command().String()
+		next = r.Command()
 	}
+	return next, planned
 }
 
 // Command returns this command with its scope and options.

@@ -62,6 +62,9 @@ func (c Change) Request() api.ApplyRequest {
 func (r *Run) planSteps(ctx context.Context) (plan Plan, err error) {
 	docs, err := r.documents(ctx, &plan)
 	for _, action := range []Action{Update, Revise, Try, TryShadow, Enforce, Promote} {
+		if err == nil && action == Enforce {
+			err = r.holdUntried(ctx, &plan)
+		}
 		if err == nil {
 			err = r.planStep(ctx, &plan, action, docs)
 		}
@@ -190,7 +193,7 @@ func (r *Run) newStep(plan *Plan, action Action, docs map[string][]Document) (*S
 
 	var services []*Service
 	for _, s := range r.Report.Services {
-		if s.Next != action {
+		if s.Next != action || s.untried {
 			continue
 		}
 		// If two services edit the same policy, only the first edit is taken. The next run takes the second.

@@ -26,7 +26,6 @@ type wideness struct {
 	services []string
 	policies []api.PolicyExcess // with only their wide parts
 	open     []policy.Direction // that no policy of the service isolates
-	foreign  bool               // the question says that another tool manages one of the policies
 }
 
 // findWide returns the questions about the excess of the run's services, and notes the policies that it cannot change.
@@ -88,25 +87,18 @@ func (r *Run) waitingJobs(p *ActivePolicy) (out []string) {
 // questions wait, and an answer that contradicts the trial ends it.
 func (r *Run) decideWide(ctx context.Context, plan *Plan) (questions []api.Question, err error) {
 	r.trials = r.narrowTrials()
-	var due []*wideness
 	for _, w := range r.findWide(plan) {
-		isForeign := func(x api.PolicyExcess) bool { return !r.editable(ctx, policy.Key(x.PolicyName)) }
-		if w.foreign = r.Opts.Attended && r.Opts.Out == "" && slices.ContainsFunc(w.policies, isForeign); w.foreign {
-			w.Text += " " + onlyPatches
-		}
 		questions = append(questions, w.Question)
 		if r.waitsForTrial(plan, w) {
 			continue
 		}
-		if w.Answer = r.allAnswers()[w.ID]; w.Answer != "" || !r.isPremature(w) {
-			due = append(due, w)
+		w.Answer = r.allAnswers()[w.ID]
+		if w.Answer == "" && r.anyService(w, func(s *Service) bool { return s.Next == Update }) {
+			continue // a denied call is more urgent than the question
 		}
-	}
-	r.askTogether(plan, due)
-
-	for _, w := range due {
-		if w.Question = r.raise(plan, w.Question)[0]; w.Answer == "" {
-			r.undecided = ordered.Union(r.undecided, w.services)
+		plan.raise(w.Question)
+		if w.Answer == "" {
+			r.undecided = append(r.undecided, w)
 			continue
 		}
 
@@ -162,11 +154,14 @@ func (r *Run) planWide(ctx context.Context) (plan Plan, err error) {
 	}
 	for _, step := range r.Report.Steps {
 		for _, service := range step.Services {
-			// The first policies of other services need not cost a user another run. Scripts keep their sequence of steps.
-			onlyMode := r.Opts.Attended && step.Action == Try && len(step.generated[service]) == 0 && !r.byPolicy(r.Facts.ModeOf(service))
-			busy[service] = busy[service] || (len(step.Change.Docs) > 0 && !onlyMode)
+			isWritten := len(step.generated[service]) > 0 || r.byPolicy(r.Facts.ModeOf(service))
+			busy[service] = busy[service] || (isWritten && len(step.Change.Docs) > 0)
 		}
 	}
+	for _, w := range r.undecided {
+		r.Report.WideQuestions = append(r.Report.WideQuestions, r.describeWide(ctx, w, busy))
+	}
+
 	for _, t := range r.trials {
 		narrowed, err := r.planNarrowed(ctx, t, busy)
 		if err != nil {

@@ -1,6 +1,7 @@
 package rollout
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -12,13 +13,26 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// This file words the questions about excess, and decides when a user is asked.
+// This file words the questions about excess.
 
-// EachChoice answers a joint question by asking its parts.
-const EachChoice = "each"
+// WideQuestion is what a user needs to know about an open question about excess, beyond its text.
+type WideQuestion struct {
+	ID       string   `json:"id"`
+	Policies []string `json:"policies,omitempty"` // a sentence about the wide rules of each
+	Open     []string `json:"open,omitempty"`     // the directions that no policy of its service isolates
+	Risks    []string `json:"risks,omitempty"`    // of the answer narrow
 
-// onlyPatches says what the answer narrow does for the policies of a chart or a GitOps controller.
-const onlyPatches = "Where another tool manages a policy, you get a patch for it."
+	// Premature is set if this run could not store an answer, because it has other steps for those policies, or if the
+	// calls that were seen cannot be assessed before a service has started and run its jobs.
+	Premature bool `json:"premature,omitempty"`
+}
+
+const (
+	onlyPatches     = "another tool manages %s, so narrowing only prints a patch for it"
+	futureWorkloads = "%s still restricts future %ss, which lose these permissions too"
+	unknownEngine   = "if your network plugin also enforces NetworkPolicies, do not narrow them: " +
+		"it would block calls that only Bulkhead's policies then allow"
+)
 
 func (r *Run) wideChoices() []api.Choice {
 	trial := "only raise alerts at first"
@@ -37,7 +51,7 @@ func (w *wideness) askAboutService(service string, words directory.Words, choice
 		text += fmt.Sprintf("%s allows more than the calls that were seen: %s. ", policy.Key(x.PolicyName), partsText(x))
 	}
 	for _, d := range w.open {
-		text += fmt.Sprintf("No policy restricts the calls %s %s. ", toOrFrom(d.String()), words.Name(service))
+		text += OpenText(d.String(), []string{words.Name(service)}) + " "
 	}
 	if len(w.policies) == 1 && len(w.open) == 0 {
 		text += "Narrow it?"
@@ -70,52 +84,41 @@ func partsText(x api.PolicyExcess) string {
 	return strings.Join(texts, "; ")
 }
 
-// isPremature reports whether a question waits for a later run. A denied call is more urgent than any question. A user
-// also cannot assess the calls that were seen before a service has started and run its jobs; a script can answer in advance.
-func (r *Run) isPremature(w *wideness) bool {
-	return slices.ContainsFunc(r.Report.Services, func(s *Service) bool {
-		return slices.Contains(w.services, s.Name) && (s.Next == Update || (r.Opts.Attended && slices.ContainsFunc(s.Blockers, Blocker.AwaitsRun)))
-	})
+// anyService reports whether a service of a question satisfies a condition.
+func (r *Run) anyService(w *wideness, matches func(*Service) bool) bool {
+	return slices.ContainsFunc(r.Report.Services, func(s *Service) bool { return slices.Contains(w.services, s.Name) && matches(s) })
 }
 
-// askTogether asks for one answer to all open questions of a list, and adds them to a plan, unless the user wants to
-// answer each.
-func (r *Run) askTogether(plan *Plan, list []*wideness) {
-	list = slices.DeleteFunc(slices.Clone(list), func(w *wideness) bool { return w.Answer != "" })
-	if len(list) < 2 || r.AskNarrow == nil || r.Opts.Details {
-		return
+// describeWide describes an open question. busy has the services whose policies other steps write.
+func (r *Run) describeWide(ctx context.Context, w *wideness, busy map[string]bool) WideQuestion {
+	q := WideQuestion{ID: w.ID}
+	q.Premature = r.anyService(w, func(s *Service) bool { return busy[s.Name] || slices.ContainsFunc(s.Blockers, Blocker.AwaitsRun) })
+	for _, d := range w.open {
+		q.Open = append(q.Open, d.String())
 	}
 
-	answer := r.AskNarrow(r.Facts.findings(list))
-	if answer == EachChoice {
-		return
-	}
-	for _, w := range list {
-		if w.Answer = answer; answer != "" {
-			r.Opts.Answers[w.ID] = answer
+	for _, x := range w.policies {
+		key := policy.Key(x.PolicyName)
+		q.Policies = append(q.Policies, fmt.Sprintf("%s allows: %s.", key, partsText(x)))
+		if r.Opts.Out == "" && !r.editable(ctx, key) {
+			q.Risks = append(q.Risks, fmt.Sprintf(onlyPatches, key))
 		}
-		plan.Questions = append(plan.Questions, w.Question)
+		if r.Facts.active(key).wide {
+			q.Risks = append(q.Risks, "once narrowed, "+fmt.Sprintf(futureWorkloads, key, r.Facts.Words.Pod()))
+		}
 	}
+
+	if slices.ContainsFunc(w.policies, func(x api.PolicyExcess) bool { return x.Kind == policy.KindNetworkPolicy }) {
+		if obstacle := r.Facts.engineObstacle(); obstacle != "" {
+			q.Risks = append(q.Risks, obstacle)
+		} else if r.Opts.Kubernetes {
+			q.Risks = append(q.Risks, unknownEngine)
+		}
+	}
+	return q
 }
 
-// findings sums up several questions, with a sentence for each policy and each open direction.
-func (f *Facts) findings(list []*wideness) (lines []string) {
-	open := map[policy.Direction][]string{}
-	for _, w := range list {
-		for _, x := range w.policies {
-			lines = append(lines, fmt.Sprintf("%s allows: %s.", policy.Key(x.PolicyName), partsText(x)))
-		}
-		for _, d := range w.open {
-			open[d] = append(open[d], w.Service)
-		}
-	}
-	for _, d := range directions {
-		if len(open[d]) > 0 {
-			lines = append(lines, fmt.Sprintf("No policy restricts the calls %s %s.", toOrFrom(d.String()), strings.Join(f.Words.Names(open[d]), ", ")))
-		}
-	}
-	if slices.ContainsFunc(list, func(w *wideness) bool { return w.foreign }) {
-		lines = append(lines, onlyPatches)
-	}
-	return lines
+// OpenText says that no policy isolates a direction of some services.
+func OpenText(direction string, names []string) string {
+	return fmt.Sprintf("No policy restricts the calls %s %s.", toOrFrom(direction), strings.Join(names, ", "))
 }
