@@ -85,7 +85,7 @@ func (r *run) confirm(b rollout.Batch) bool {
 		for _, step := range b.Steps {
 			if answer == "d" {
 				r.printRules(step)
-				cli.PrintEffectLines(r.out(), "", cli.EffectLines(r.env.ShowEffect(&step.Effect)))
+				cli.PrintEffectLines(r.env.View(r.out().W), cli.EffectLines(r.env.Platform(), &step.Effect), cli.Made)
 			} else {
 				r.printYAML(step.Policies)
 			}
