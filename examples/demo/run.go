@@ -201,7 +201,7 @@ func actIntrude(ctx context.Context, s *stage, t *teller) error {
 	if !stepsRemain(err) {
 		return fmt.Errorf("protect does not wait for a decision: %v\n%s", err, out)
 	}
-	t.quote(out, 8)
+	t.quote(out, 12)
 	t.promise(len(held) > 0, "an attack while learning", "held for a decision")
 	return nil
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/apirow"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/rollout"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
@@ -22,7 +23,7 @@ func (r *run) askReviews(ctx context.Context) (decided bool, err error) {
 		if !r.Opts.Selects(e.Client) && !r.Opts.Selects(e.Server) {
 			continue
 		}
-		r.printEdge(e)
+		r.introduceEdge(e)
 		decision, opposite := r.askDecision()
 		if decision == "" {
 			continue
@@ -32,10 +33,42 @@ func (r *run) askReviews(ctx context.Context) (decided bool, err error) {
 			return false, err
 		}
 		decided = true
-		r.out().Item(indent, "to reverse it: %s", opposite(r.Facts.Call(e.Edge)))
-		r.paragraph()
+		reverse := r.Facts.Shown(opposite(apirow.CallOf(e.Edge)))
+		r.screen().Verbatim(indent+"to reverse it: ", r.env.Platform().Invoked(reverse))
 	}
 	return decided, nil
+}
+
+// introduceEdge prints what the user needs to decide an edge.
+func (r *run) introduceEdge(e api.HeldEdge) {
+	r.paragraph()
+	v := r.screen()
+	v.Prose("%s", r.edgeText(e.Edge))
+	if len(e.Names) > 0 {
+		v.Item(indent, "looked up as %s", rollout.List(e.Names))
+	}
+	v.Item(indent, "%s", e.Reason)
+	if e.Process != nil && e.Process.Command != "" {
+		v.Verbatim(indent+"process: ", e.Process.Command)
+	}
+}
+
+// screen returns the view for the explanation of a prompt, which is no part of the result.
+func (r *run) screen() cli.View { return r.env.View(r.env.Out) }
+
+// paragraph separates a question from the text before it, if there is any.
+func (r *run) paragraph() {
+	if r.prompted || len(r.changes) > 0 {
+		r.screen().Line("")
+	}
+	r.prompted = false
+}
+
+// endPrompts separates the next part of the result from the questions before it.
+func (r *run) endPrompts() {
+	if r.prompted {
+		r.paragraph()
+	}
 }
 
 // askDecision returns the review decision that the user enters and the command that reverses it, or "" to decide later.
@@ -50,7 +83,7 @@ func (r *run) askDecision() (decision string, opposite func(command.Call) comman
 }
 
 func (r *run) ask(question string) string {
-	r.printed = true
+	r.prompted = true
 	fmt.Fprint(r.env.Err, quote.Text(question)+" ")
 	line, _ := r.terminal.ReadString('\n') // the end of the input is no answer, which changes nothing
 	return strings.ToLower(strings.TrimSpace(line))
@@ -68,30 +101,38 @@ func (r *run) risksOfConfirmation() (values []string) {
 	return values
 }
 
-// confirm asks the user whether to take a batch. Without a terminal, --yes decides.
-func (r *run) confirm(b rollout.Batch) bool {
+// confirm shows the change of a batch, and asks the user whether to make it. Without a terminal, --yes decides.
+func (r *run) confirm(b rollout.Batch, c *Change) (bool, error) {
 	if r.terminal == nil {
-		return r.flags.Yes
+		return r.flags.Yes, showPart(r, c, printPlan)
 	}
-	title := r.title(b.Steps)
+
+	if r.prompted || c.Position > 1 {
+		r.paragraph()
+	}
+	if err := showPart(r, c, printContent); err != nil {
+		return false, err
+	}
+	title := c.Title
 	if b.OnlyPatch {
 		title = "print the patch to " + title
 	}
+
 	for {
 		answer := r.ask(strings.ToUpper(title[:1]) + title[1:] + "? [y/N, d for details]")
-		if answer != "d" && answer != "s" {
-			return answer == "y" || answer == "yes"
-		}
-		for _, step := range b.Steps {
-			if answer == "d" {
-				r.printRules(step)
-				cli.PrintEffectLines(r.env.View(r.out().W), cli.EffectLines(r.env.Platform(), &step.Effect), cli.Made)
-			} else {
-				r.printYAML(step.Policies)
+		switch answer {
+		case "d":
+			detailed := cli.NewView(r.env.Out, r.env.Platform(), true)
+			detailed.Printer = r.screen().Printer
+			printContent(detailed, c)
+			detailed.Prose("To see the policies, type s.")
+		case "s":
+			for _, step := range b.Steps {
+				printYAML(r.screen(), step.Policies)
 			}
-		}
-		if answer == "d" {
-			r.out().Prose("To see the policies, type s.")
+		default:
+			r.prompted = false // the outcome follows directly
+			return answer == "y" || answer == "yes", nil
 		}
 	}
 }

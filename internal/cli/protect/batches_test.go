@@ -105,7 +105,7 @@ func TestAllowedCallPrecedesNarrowing(t *testing.T) {
 	s.dial(strangerCall)
 	s.Observer.ReviewNow()
 
-	s.protect("a\ny\n", "", "Now allowed: calls to shop/db from staging/api", "Add the allowed calls", "!Narrow")
+	s.protect("a\ny\n", "", "Would allow: calls to shop/db from staging/api", "Add the allowed calls", "!Narrow")
 	s.protect("narrow\ny\ny\n", "", "Try narrower policies", "Enforce the policies of shop/api? [", "!--answer")
 	s.protect("y\n", "", "Narrow and enforce the policies of shop/db? [", finished)
 	s.start("shop/new")

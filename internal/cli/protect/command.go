@@ -195,7 +195,7 @@ func checkScope(cmd *cobra.Command, env *cli.Env, o *rollout.Options, names []st
 
 // selectScope selects the named services, or else those of the namespace, or else all.
 func selectScope(ctx context.Context, env *cli.Env, o *rollout.Options, names []string) error {
-	o.Scope = command.Protect(env.ShowAll(cli.Names(names, env.Qualified))...)
+	o.Scope = command.Protect(cli.Names(names, env.Qualified)...)
 	o.Kubernetes = env.Kube != nil
 	if o.Kubernetes {
 		env.Backend.AllowOtherNamespaces()

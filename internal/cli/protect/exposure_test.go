@@ -132,7 +132,7 @@ func TestPruneRefusedAndUnused(t *testing.T) {
 
 	s.decideEdge("refuse", shortcut)
 	s.protect("", "--yes", "shop/web → shop/db TCP/5432 was denied in review, but policy still allows it", "never made", "!Done.")
-	s.protect("", "--yes --prune", "refused", "No longer allowed: calls to shop/db from shop/web on TCP/5432", "Done.", finished)
+	s.protect("", "--yes --prune", "refused", "Would no longer allow: calls from shop/web to shop/db on TCP/5432", "Done.", finished)
 	s.expect(false, shortcut)
 	s.expect(true, apiCall, webCall)
 

@@ -15,13 +15,26 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/proposal"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
-	"github.com/bulkhead-firewall/bulkhead/internal/text/terminal"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// write puts a step into the files of the output directory, and changes nothing else.
-func (r *run) write(ctx context.Context, step *rollout.Step) error {
-	out := r.out().W
+// writeAll writes some steps, and records the files in an outcome, also if it fails midway.
+func (r *run) writeAll(ctx context.Context, steps []*rollout.Step, outcome *Outcome) (err error) {
+	var log strings.Builder
+	for _, step := range steps {
+		if err = r.write(ctx, &log, step); err != nil {
+			break
+		}
+		outcome.State = rollout.Written
+	}
+	for line := range strings.Lines(log.String()) {
+		outcome.Files = append(outcome.Files, strings.TrimSuffix(line, "\n"))
+	}
+	return err
+}
+
+// write puts a step into the files of the output directory, and changes nothing else. out gets a line for each file.
+func (r *run) write(ctx context.Context, out io.Writer, step *rollout.Step) error {
 	dir := r.Opts.Out
 	c := step.Change
 	if err := writeDocuments(out, dir, c.Docs); err != nil {
@@ -33,7 +46,9 @@ func (r *run) write(ctx context.Context, step *rollout.Step) error {
 	}
 	step.State = rollout.Written
 	step.Delete = r.env.Deletion(ctx, c.Request().Edits)
-	r.Report.Notef("%s", r.activation(ctx, c, commands, step.Delete))
+	note := r.activation(ctx, c, commands, step.Delete)
+	r.activations = append(r.activations, note.Text)
+	r.Report.Notef("%s", note)
 	return nil
 }
 
@@ -96,7 +111,7 @@ func (r *run) ownModes(out io.Writer, c rollout.Change) (commands []string, err 
 			paths = append(paths, path)
 		}
 		if path == "" || m.ByCommand {
-			commands = append(commands, command.Mode(r.env.Show(service), cmp.Or(mode, api.ModeDefault)).String())
+			commands = append(commands, r.Facts.Shown(command.Mode(service, cmp.Or(mode, api.ModeDefault))))
 		}
 	}
 	if c.Namespace != "" {
@@ -111,10 +126,10 @@ func (r *run) ownModes(out io.Writer, c rollout.Change) (commands []string, err 
 
 // activation describes how a written step takes effect, with the commands for the modes that its files cannot set.
 // deletion is the command of [cli.Env.Deletion].
-func (r *run) activation(ctx context.Context, c rollout.Change, modes []string, deletion string) terminal.Text {
+func (r *run) activation(ctx context.Context, c rollout.Change, modes []string, deletion string) rollout.Sentence {
 	apply, controller := r.env.Application(ctx, r.Opts.Out)
 	if controller != "" && len(c.Docs) > 0 {
-		return commitTo(controller, c, modes, deletion)
+		return r.commitTo(controller, c, modes, deletion)
 	}
 	onlyDeletes := !slices.ContainsFunc(c.Docs, func(d rollout.Document) bool { return !d.Deletes() })
 	if deletion != "" && onlyDeletes {
@@ -126,7 +141,7 @@ func (r *run) activation(ctx context.Context, c rollout.Change, modes []string, 
 	var commands []string
 	switch {
 	case len(modes) == 0 && r.Opts.Kubernetes:
-		return terminal.Textf("the cluster is unchanged until you commit the files, or run: %s", terminal.Verbatim(apply))
+		return rollout.Sayf("the cluster is unchanged until you commit the files, or run: %s", r.applying(apply))
 	case len(modes) > 0 && len(c.Docs) == 0:
 		commands = modes
 	case c.Mode == policy.Enforce.String():
@@ -134,11 +149,11 @@ func (r *run) activation(ctx context.Context, c rollout.Change, modes []string, 
 	default: // the present mode may be enforce, which would enforce the new policies at once
 		commands = append(modes, apply)
 	}
-	return terminal.Textf("nothing is changed until you run: %s", terminal.Verbatim(strings.Join(commands, " && ")))
+	return rollout.Sayf("nothing is changed until you run: %s", r.applying(commands...))
 }
 
 // commitTo is the result of activation for a folder that a controller applies.
-func commitTo(controller string, c rollout.Change, modes []string, deletion string) terminal.Text {
+func (r *run) commitTo(controller string, c rollout.Change, modes []string, deletion string) rollout.Sentence {
 	var before, after []string
 	if c.Mode == policy.Enforce.String() {
 		after = modes
@@ -151,10 +166,17 @@ func commitTo(controller string, c rollout.Change, modes []string, deletion stri
 
 	format, args := "the cluster is unchanged until you commit the files for %s", []any{quote.Text(controller)}
 	if len(before) > 0 {
-		format, args = format+"; before that, run: %s", append(args, terminal.Verbatim(strings.Join(before, " && ")))
+		format, args = format+"; before that, run: %s", append(args, r.applying(before...))
 	}
 	if len(after) > 0 {
-		format, args = format+"; once they are applied, run: %s", append(args, terminal.Verbatim(strings.Join(after, " && ")))
+		format, args = format+"; once they are applied, run: %s", append(args, r.applying(after...))
 	}
-	return terminal.Textf(format, args...)
+	return rollout.Sayf(format, args...)
+}
+
+// applying returns one line of commands that put a written step into effect.
+func (r *run) applying(commands ...string) rollout.Suggestion {
+	a := r.Again(r.Command()).Advice // they do what this run would have done without files
+	a.Command = strings.Join(commands, " && ")
+	return rollout.Suggestion{Advice: a}
 }

@@ -19,7 +19,7 @@ func TestNarrowingAddsNoDeniedCall(t *testing.T) {
 	s.apply("enforce", sameNamespace)
 	s.expect(false, strangerCall)
 	s.protect("", narrowShared, "the active policies deny it", "Done.")
-	s.protect("", "--yes", narrowed, "!Now allowed")
+	s.protect("", "--yes", narrowed, "!Would allow")
 	s.expect(false, strangerCall)
 	s.expect(true, apiCall, webCall, shortcut)
 }
@@ -30,7 +30,7 @@ func TestNarrowingOverridesNoDeny(t *testing.T) {
 		nativePolicy("db", selectsDB+", priority: 100, policyTypes: [Ingress]")+
 		nativePolicy("no-web", selectsDB+", ingress: [{action: Deny, from: [{podSelector: {matchLabels: {app: web}}}]}]"))
 	s.protect("", narrowShared, "Done.")
-	s.protect("", "--yes", narrowed, "!Now allowed")
+	s.protect("", "--yes", narrowed, "!Would allow")
 	s.expect(false, shortcut)
 	s.expect(true, apiCall)
 }
@@ -97,7 +97,7 @@ func TestNarrowingRestoresNoAnswerThatWasOverruled(t *testing.T) {
 			s.apply("enforce", nativePolicy("db, annotations: {bulkhead.dev/answers: 'published:db:TCP/5432=outside'}", selectsDB+", "+rules))
 			s.expect(false, nextVisitor)
 			s.protect("", narrowDB, "try narrower policies")
-			s.protect("", "--yes", narrowed, "!Now allowed")
+			s.protect("", "--yes", narrowed, "!Would allow")
 			s.expect(true, apiCall)
 			s.expect(false, nextVisitor)
 		})

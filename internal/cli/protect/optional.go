@@ -7,8 +7,8 @@ import (
 	"slices"
 
 	"github.com/bulkhead-firewall/bulkhead/internal/model/rollout"
-	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
-	"github.com/bulkhead-firewall/bulkhead/internal/text/terminal"
+	"github.com/bulkhead-firewall/bulkhead/internal/rules/proposal"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/advice"
 )
 
 // takeOnly is a run that consists of the optional steps that the flags request.
@@ -18,7 +18,7 @@ func (r *run) takeOnly(ctx context.Context) error {
 	}
 	for _, id := range slices.Sorted(maps.Keys(r.Opts.Answers)) {
 		if !r.IsForLookups(id) {
-			r.Report.Ignoref("the answer to %s has no effect with --%s; give it in a run of its own", quote.Text(id), r.Opts.Requested[0])
+			r.Report.Ignoref("the answer to %s has no effect with --%s; give it in a run of its own", proposal.ShownID(id, r.Facts.Words.Name), r.Opts.Requested[0])
 			delete(r.Opts.Answers, id)
 		}
 	}
@@ -115,11 +115,13 @@ func (r *run) noteOutdated(ctx context.Context) error {
 		switch {
 		case len(steps) == 0:
 		case action == rollout.Routes:
-			r.Report.Notef(note, summary, r.Opts.Scope.Flag("--routes").Out(r.Opts.Out))
+			allow := r.Facts.Suggest(advice.Allow, r.Opts.Scope.Flag("--routes").Out(r.Opts.Out))
+			allow.Calls = r.deniedRoutes
+			r.Report.Notef(note, summary, allow)
 		case slices.ContainsFunc(steps, func(s *rollout.Step) bool { return s.EndsRefused }):
 			r.Report.Notef(note, summary, r.PruneCommand())
 		default:
-			r.Report.Remark(nil, terminal.Textf(note, summary, r.PruneCommand()))
+			r.Report.Remark(nil, rollout.Sayf(note, summary, r.PruneCommand()))
 		}
 	}
 	return nil

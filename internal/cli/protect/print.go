@@ -1,182 +1,232 @@
 package protect
 
 import (
-	"cmp"
 	"fmt"
 	"io"
 	"slices"
-	"strings"
 
-	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
-	"github.com/bulkhead-firewall/bulkhead/internal/model/exposure"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/rollout"
-	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/advice"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/terminal"
 )
-
-// out returns the printer for the text of a run. It discards everything if the output is JSON or YAML.
-func (r *run) out() terminal.Printer {
-	if !r.env.PrintsText() {
-		return terminal.Printer{W: io.Discard}
-	}
-	r.printed = true
-	return r.env.Stdout()
-}
-
-// paragraph separates the next part of the output from the one before it, if there is one.
-func (r *run) paragraph() {
-	if r.printed {
-		r.out().Prose("")
-		r.printed = false
-	}
-}
 
 // indent begins the lines that belong to the one above them.
 const indent = "  "
 
-// printCommands prints alternative commands.
-func (r *run) printCommands(commands []string) {
-	for i, command := range commands {
-		label := "or:"
-		if i == 0 {
-			label = "run:"
+// printResult prints a result. A run prints the same in parts, with its prompts between them.
+func printResult(v cli.View, r Result) {
+	for _, c := range r.Changes {
+		printPlan(v, c)
+		printOutcome(v, c.Outcome)
+	}
+	printSummary(v, r)
+}
+
+// printSummary prints the state after a run and what is left, and ends with the command to run next.
+func printSummary(v cli.View, r Result) {
+	s := r.Summary
+	page := &paragraphs{Writer: v.W, hasText: len(r.Changes) > 0}
+	v.W = page
+
+	for _, x := range s.Accepts {
+		v.Item("accepted  ", "%s", x.Layout())
+	}
+	printTotals(v, s)
+	printQuestions(v, page, s)
+	printBlocked(v, page, s)
+	printRestarts(v, page, s)
+	printDecisions(v, page, s.Decisions)
+	printNotes(v, page, s)
+	if s.Next.Text != "" {
+		v.Prose("%s", s.Next.Layout())
+	}
+}
+
+// paragraphs is a writer that puts one empty line between those parts of a text that are not empty.
+type paragraphs struct {
+	io.Writer
+	hasText, ended bool
+}
+
+// end ends the current paragraph.
+func (p *paragraphs) end() { p.ended = p.hasText }
+
+func (p *paragraphs) Write(text []byte) (int, error) {
+	if p.ended {
+		if _, err := io.WriteString(p.Writer, "\n"); err != nil {
+			return 0, err
 		}
-		r.out().Verbatim(fmt.Sprintf("%s%-4s ", indent, label), command)
 	}
+	p.hasText, p.ended = true, false
+	return p.Writer.Write(text)
 }
 
-func (r *run) printEdge(e api.HeldEdge) {
-	out := r.out()
-	out.Prose("%s", rollout.EdgeText(r.env.ShowEdge(e.Edge)))
-	if len(e.Names) > 0 {
-		out.Item(indent, "looked up as %s", rollout.List(e.Names))
+func printTotals(v cli.View, s Summary) {
+	if s.NothingToDo {
+		v.Prose("No policy needs a change.")
 	}
-	out.Item(indent, "%s", e.Reason)
-	if e.Process != nil && e.Process.Command != "" {
-		out.Verbatim(indent+"process: ", e.Process.Command)
+	totals := fmt.Sprintf("%d of %s enforced", s.Enforced, cli.Plural(len(s.States), "service is", "services are"))
+	if s.Waiting > 0 {
+		v.Prose("%s, and %s waiting.", totals, cli.Plural(s.Waiting, "is", "are"))
+	} else if s.Enforced > 0 {
+		v.Prose("%s.", totals)
 	}
-}
-
-// printConclusion prints the result of a run and what is left, and ends with the command to run next.
-func (r *run) printConclusion() {
-	r.printTotals()
-	r.printOpenQuestions()
-	r.printBlockers()
-	r.printRestarts()
-	r.printDenials()
-	r.printNotes()
-	r.printNext()
-}
-
-func (r *run) printTotals() {
-	all := r.Report.Services
-	if len(all) == 0 && r.Report.Done && len(r.Report.Steps) == 0 {
-		r.out().Prose("No policy needs a change.")
+	if len(s.Excess) > 0 {
+		v.Prose("The policies of %s allow calls that were never made.", services(s.Excess))
 	}
 
-	var enforced, waiting int
-	var wide []string // a service that is not enforced blocks nothing, so its excess is no news
 	var rows [][]string
-	for _, s := range all {
-		rows = append(rows, []string{s.Name, s.State()})
-		waiting += min(len(s.Blockers), 1)
-		if s.Protected() {
-			enforced++
-		}
-		if s.Protected() && s.Excess > 0 {
-			wide = append(wide, r.env.Show(s.Name))
-		}
+	for _, x := range s.States {
+		rows = append(rows, []string{x.Service, x.State})
 	}
-	totals := fmt.Sprintf("%d of %s enforced", enforced, cli.Plural(len(all), "service is", "services are"))
-	switch {
-	case waiting > 0 && enforced == 0 && len(r.Report.Steps) == 0 && r.terminal != nil:
-		r.out().Prose("No service is ready.")
-	case waiting > 0 && (enforced > 0 || r.terminal == nil): // otherwise the list of those that wait says it all
-		r.out().Prose("%s, and %s waiting.", totals, cli.Plural(waiting, "is", "are"))
-	case enforced > 0:
-		r.out().Prose("%s.", totals)
+	if len(rows) > 0 {
+		v.Detail().Line("")
+		v.Detail().Table("SERVICE STATE", rows)
 	}
-	if len(wide) > 0 {
-		r.out().Prose("The policies of %s allow calls that were never made.", services(wide))
-	}
-
-	if r.flags.Details && len(all) > 0 {
-		r.paragraph()
-		r.env.Table("SERVICE STATE", rows)
-		r.printed = true
-		if enforced > 0 && r.Report.Pairs != nil {
-			r.out().Prose("%s", exposure.Summary(*r.Report.Pairs, len(wide) > 0))
-		}
+	if s.Reach != "" {
+		v.Detail().Prose("%s", s.Reach)
 	}
 }
 
-// printNotes prints the notes that the run calls for, and the reasons to wait.
-func (r *run) printNotes() {
-	shown, more := r.newNotes()
-	if len(shown)+len(r.Report.Waits)+more == 0 {
+func printQuestions(v cli.View, page *paragraphs, s Summary) {
+	for i, g := range slices.Concat(s.Questions, s.FollowUps) {
+		if i == len(s.Questions) {
+			page.end()
+			v.Prose("If you answer narrow, these need an answer too:")
+		} else if g.Ports == "" || g.IsFirst {
+			page.end()
+		}
+		printQuestion(v, g, "Answer")
+		if g.Ports != "" {
+			v.Item(indent, "%s", g.Ports)
+		}
+	}
+	if s.AnswerAll != "" {
+		v.Verbatim("To answer: ", s.AnswerAll)
+	}
+}
+
+// printQuestion prints a group of questions without the line about its ports. verb tells the user how to answer.
+func printQuestion(v cli.View, g QuestionGroup, verb string) {
+	if g.Ports != "" && g.IsFirst {
+		v.Prose("Who may call these ports from outside? %s %s.", verb, g.Answers)
+	}
+	explanation := v.DetailIf(g.Ports != "")
+	for _, text := range g.Texts {
+		explanation.Prose("%s", text)
+	}
+	for _, c := range g.Choices {
+		explanation.Item(fmt.Sprintf("%s%-10s ", indent, c.Name+":"), "%s", c.Effect)
+	}
+	for _, risk := range g.Risks {
+		v.Warning("risk: ", "%s", risk)
+	}
+	if g.Default != "" {
+		v.Prose("%s", g.Default)
+	}
+}
+
+func printBlocked(v cli.View, page *paragraphs, s Summary) {
+	for _, b := range s.Blocked {
+		page.end()
+		v := v.DetailIf(b.Detail)
+		for _, g := range b.Reasons {
+			v.Warning("waiting  ", "%s: %s", rollout.List(g.Services), g.Reason.Layout())
+			for _, remedy := range g.Remedies {
+				if g.IfGone {
+					v.Verbatim(indent+"if it is gone for good: ", remedy.Advice[0].Command)
+				} else {
+					printAlternatives(v, remedy.Advice)
+				}
+			}
+		}
+		for _, a := range b.Advice {
+			v.Verbatim(indent+"to accept the risk: ", a.Command)
+		}
+	}
+	v.CountDetails("Calls that need a decision: ", s.MoreUndecided)
+}
+
+// printAlternatives prints commands of which any one suffices.
+func printAlternatives(v cli.View, list []advice.Advice) {
+	for i, a := range list {
+		label := "or:  "
+		if i == 0 {
+			label = "run: "
+		}
+		v.Verbatim(indent+label, a.Command)
+	}
+}
+
+func printRestarts(v cli.View, page *paragraphs, s Summary) {
+	others := "them"
+	if len(s.Restarting) > 0 {
+		others = "the others"
+		page.end()
+		v.Prose("Do not restart %s again: Kubernetes has begun to replace the pods.", rollout.List(s.Restarting))
+	}
+	if len(s.Restarts) > 0 {
+		page.end()
+		v.Prose("Wait for the next deployment, or restart %s, but %s.", others, rollout.RestartCost)
+	}
+	for _, g := range s.Restarts {
+		if g.Downtime {
+			v.Prose("With downtime:")
+		} else {
+			v.Prose("Without downtime:")
+		}
+		printAlternatives(v, g.Advice)
+	}
+}
+
+func printDecisions(v cli.View, page *paragraphs, d Decisions) {
+	if len(d.Sweeps) > 0 {
+		page.end()
+	}
+	for _, sweep := range d.Sweeps {
+		v.Warning("sweep   ", "%s", sweep.Layout())
+	}
+	if d.Total == 0 {
 		return
 	}
-	r.paragraph()
-	r.printNoteLines(shown)
-	for _, w := range r.Report.Waits {
-		r.out().Warning("waiting  ", "%s", r.Report.Marked(w.Reason))
-	}
-	if more > 0 {
-		r.out().Prose("To see %s, add --details.", cli.Plural(more, "more note", "more notes"))
-	}
-	r.paragraph()
-}
 
-// newNotes returns the notes to show that were not printed yet, and the number of those that need --details.
-func (r *run) newNotes() (notes []string, more int) {
-	notes, more = r.ShownNotes(r.flags.Details)
-	return slices.DeleteFunc(slices.Clone(notes), func(note string) bool { return slices.Contains(r.noted, note) }), more
-}
-
-func (r *run) printNoteLines(notes []string) {
-	for _, note := range notes {
-		r.out().Item("note: ", "%s", r.Report.Marked(note))
-	}
-	r.noted = append(r.noted, notes...)
-}
-
-// printNext prints the command to run next. Once no step remains, that is not the one in the report, where scripts take
-// the absence of a next command for the end.
-func (r *run) printNext() {
-	has := func(matches func(*rollout.Step) bool) bool { return slices.ContainsFunc(r.Report.Steps, matches) }
-	next := terminal.Verbatim(r.Report.Next)
-	switch {
-	case r.Report.Done && len(r.Report.Services) > 0:
-		see := command.Exposure().Flag("-A")
-		if namespace := cmp.Or(r.Opts.Namespace, r.env.NamespaceFlag()); namespace != "" {
-			see = command.Exposure().In(namespace)
+	page.end()
+	v.Prose("%s your decision:", cli.Plural(d.Total, "call needs", "calls need"))
+	for _, c := range d.Calls {
+		seen := ""
+		if !c.Last.IsZero() {
+			seen = fmt.Sprintf(" (%s, last %s ago)", cli.Plural(int(c.Times), "time", "times"), cli.Age(c.Last))
 		}
-		if len(r.open) > 0 {
-			r.out().Prose("Still open: %s. To restrict more, see: %s", enumerate(r.open, "and"), see)
-		} else {
-			r.out().Prose("To check what the services can reach, see: %s", see)
+		tone, label := terminal.Loss, "blocked  "
+		if c.Passed {
+			tone, label = terminal.Warning, "passed  "
 		}
-	case r.Report.Next == "":
-	case len(r.Report.Restarts) == 0 && has(func(s *rollout.Step) bool { return s.Tries() && s.Taken() }):
-		r.out().Prose("When your backups and weekly jobs have run, repeat: %s", next)
-	case len(r.Report.Steps) > 0 && !has(func(s *rollout.Step) bool { return s.State != rollout.Planned }):
-		r.out().Prose("Nothing was changed. Next: %s", next)
-	default:
-		r.out().Prose("Next: %s", next)
+		v.Toned(tone, label, "%s%s: %s", c.Call, seen, c.Reason)
+		printAlternatives(v, c.Advice)
 	}
-}
-
-// printStopped ends the output of a run that has failed after some of its steps.
-func (r *run) printStopped() {
-	var undo []string
-	for _, step := range r.taken {
-		if step.Undo != "" {
-			undo = slices.Insert(undo, 0, step.Undo)
+	for _, s := range []rollout.Sentence{d.More, d.Trial} {
+		if s.Text != "" {
+			v.Prose("%s", s.Layout())
 		}
 	}
-	r.printNotes()
-	if undo = distinct(undo); len(undo) > 0 {
-		r.out().Prose("Stopped after %s. To revert: %s", cli.Plural(len(undo), "change", "changes"), terminal.Verbatim(strings.Join(undo, " && ")))
+	page.end()
+}
+
+func printNotes(v cli.View, page *paragraphs, s Summary) {
+	wasEnded := page.ended
+	page.end()
+	for _, note := range s.Notes {
+		v.DetailIf(note.Detail).Item("note: ", "%s", note.Layout())
+	}
+	for _, w := range s.Waits {
+		v.Warning("waiting  ", "%s", w.Layout())
+	}
+	v.CountDetails("Notes: ", s.MoreNotes)
+
+	if page.ended { // all were details
+		page.ended = wasEnded
+	} else {
+		page.end()
 	}
 }

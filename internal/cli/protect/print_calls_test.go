@@ -13,12 +13,12 @@ func TestNodesShareRowOfOutside(t *testing.T) {
 		"TCP/9100": "CLIENT      MAY CALL\noutside     shop/web TCP/80\nevery node  shop/web TCP/9100\n",
 	} {
 		var out strings.Builder
-		r := &run{env: cli.NewEnv(nil, &out, &out)}
-		r.printCallTable(map[string]map[string][]allowedPort{
-			outside:   {"shop/web": {{name: "TCP/80"}}},
-			everyNode: {"shop/web": {{name: nodePort}}},
-		})
-		if got := out.String(); got != want {
+		rows := callRows(portsByEnds{
+			outside:   {"shop/web": {{Name: "TCP/80"}}},
+			everyNode: {"shop/web": {{Name: nodePort}}},
+		}, false)
+		printCalls(cli.NewView(&out, cli.Platform{}, false), CallTable{Rows: rows})
+		if got := out.String(); got != want+"\n" {
 			t.Errorf("got:\n%swant:\n%s", got, want)
 		}
 	}

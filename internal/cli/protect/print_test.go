@@ -50,7 +50,7 @@ func TestManyUndecidedCallsAreCounted(t *testing.T) {
 
 	for args, want := range map[string]int{"--yes": maxUndecided, "--yes --details": maxUndecided + 2} {
 		out, _ := s.run("", strings.Fields("-n shop "+args)...)
-		counted := strings.Contains(out, "To list 2 more calls that need a decision, add --details")
+		counted := strings.Contains(out, "Calls that need a decision: 2 more; --details lists them")
 		if got := strings.Count(out, "waiting  shop/api, shop/db: shop/db → shop/api"); got != want || counted != (want == maxUndecided) {
 			t.Errorf("protect %s: got %d calls, want %d and a count of the others:\n%s", args, got, want, out)
 		}

@@ -81,7 +81,7 @@ func TestEmptiedPolicyIsOfferedForRemoval(t *testing.T) {
 
 	s.apply("", networkPolicy("deny-all", "podSelector: {}, policyTypes: [Ingress, Egress]"))
 	s.protect("", "--yes", "some policies have no effect")
-	s.protect("", "--yes --prune", "same-namespace, which has no effect", "!deny-all", "!Now allowed", "Done.", finished)
+	s.protect("", "--yes --prune", "same-namespace, which has no effect", "!deny-all", "!Would allow", "Done.", finished)
 	s.expect(true, apiCall)
 	s.expect(false, strangerCall)
 }

@@ -1,15 +1,11 @@
 package protect
 
 import (
-	"cmp"
-	"fmt"
 	"maps"
 	"slices"
-	"strings"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/rollout"
-	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/proposal"
 )
 
@@ -57,7 +53,7 @@ func (r *run) wideQuestion(id string) rollout.WideQuestion {
 
 func (r *run) askEach(list []api.Question) proposal.Answers {
 	answers := proposal.Answers{}
-	for _, group := range r.grouped(list) {
+	for _, group := range grouped(list) {
 		maps.Copy(answers, r.askGroup(group))
 	}
 	return answers
@@ -73,17 +69,17 @@ func (r *run) askTogether(list []api.Question) proposal.Answers {
 		wide := r.wideQuestion(q.ID)
 		risks = append(risks, wide.Risks...)
 		for _, text := range wide.Policies {
-			r.out().Prose("%s", text)
+			r.screen().Prose("%s", text)
 		}
 		for _, direction := range wide.Open {
 			open[direction] = append(open[direction], r.Facts.Words.Name(q.Service))
 		}
 	}
 	for _, direction := range slices.Backward(slices.Sorted(maps.Keys(open))) { // ingress first
-		r.out().Prose("%s", rollout.OpenText(direction, open[direction]))
+		r.screen().Prose("%s", rollout.OpenText(direction, open[direction]))
 	}
 	for _, risk := range distinct(risks) {
-		r.out().Warning("risk: ", "%s", risk)
+		r.screen().Warning("risk: ", "%s", risk)
 	}
 
 	for {
@@ -99,7 +95,7 @@ func (r *run) askTogether(list []api.Question) proposal.Answers {
 			}
 			return answers
 		}
-		r.out().Prose("To decide later, press Enter.")
+		r.screen().Prose("To decide later, press Enter.")
 	}
 }
 
@@ -123,118 +119,27 @@ func (r *run) askGroup(group []api.Question) proposal.Answers {
 				answers[q.ID] = answer
 			}
 		default:
-			r.out().Prose("Type %s, or press Enter to decide later.", choicesOf(group))
+			r.screen().Prose("Type %s, or press Enter to decide later.", choicesOf(group))
 			continue
 		}
 		return answers
 	}
 }
 
-// grouped joins the questions about the published ports of each service. Any other question is alone.
-func (r *run) grouped(list []api.Question) (groups [][]api.Question) {
-	for _, q := range list {
-		i := slices.IndexFunc(groups, func(g []api.Question) bool { return g[0].Service == q.Service && g[0].Ports != "" })
-		if i < 0 || q.Ports == "" || r.flags.Details {
-			groups = append(groups, []api.Question{q})
-		} else {
-			groups[i] = append(groups[i], q)
-		}
-	}
-	return groups
-}
-
-// takes reports whether an answer is valid for all of some questions.
-func takes(group []api.Question, answer string) bool {
-	_, _, isRange := proposal.Range(answer)
-	return !slices.ContainsFunc(group, func(q api.Question) bool {
-		isFree := (q.Networks && proposal.Networks(answer) != nil) || (isRange && proposal.IsAboutRange(q.ID))
-		return !isFree && !slices.Contains(proposal.ChoiceNames(q), answer)
-	})
-}
-
-// portChoices explains the answers about published ports.
-var portChoices = [][2]string{
-	{"outside", "outside (any address)"},
-	{"nobody", "nobody"},
-	{"addresses", "addresses (those seen so far)"},
-	{"192.168.1.0/24", "a network such as 192.168.1.0/24"},
-}
-
-// choicesOf lists the answers that all of some questions take.
-func choicesOf(group []api.Question) string {
-	names := proposal.ChoiceNames(group[0])
-	if group[0].Ports != "" {
-		names = nil
-		for _, c := range portChoices {
-			if takes(group, c[0]) {
-				names = append(names, c[1])
-			}
-		}
-	}
-	return enumerate(names, "or")
-}
-
-// introduce prints what the user needs to answer a group, and returns the prompt for it. It explains each choice once.
+// introduce prints what the user needs to answer a group, and returns the prompt for it.
 func (r *run) introduce(group []api.Question) (prompt string) {
-	q, choices := group[0], choicesOf(group)
-	isNew := choices != r.lastChoices
-	r.lastChoices = choices
-
-	if q.Ports == "" || r.flags.Details {
+	g := r.describeGroup(group)
+	if g.Ports == "" || g.IsFirst {
 		r.paragraph()
-		r.out().Prose("%s", q.Text)
-		for _, c := range q.Choices {
-			if !slices.Contains(r.explained, c) {
-				r.explained = append(r.explained, c)
-				r.out().Item(fmt.Sprintf("%s%-10s ", indent, c.Name+":"), "%s", c.Effect)
-			}
-		}
-		for _, risk := range r.wideQuestion(q.ID).Risks {
-			r.out().Warning("risk: ", "%s", risk)
-		}
-		if proposal.ParseID(q.ID).Kind == proposal.Unidentified {
-			r.out().Prose("Without an answer, these addresses are allowed.")
-		}
-		return "Type " + choices + ":"
+	}
+	printQuestion(r.screen(), g, "Type")
+	if g.Ports == "" {
+		return "Type " + g.Answers + ":"
 	}
 
-	if isNew {
-		r.paragraph()
-		if r.terminal != nil {
-			r.out().Prose("Who may call these ports from outside? Type %s.", choices)
-		} else {
-			r.out().Prose("Who may call these ports from outside? Answer %s.", choices)
-		}
-	}
-	if len(group) > 1 && r.terminal != nil && !r.offeredEach {
+	if len(group) > 1 && !r.offeredEach {
 		r.offeredEach = true
-		r.out().Prose("To answer port by port, type each.")
+		r.screen().Prose("To answer port by port, type each.")
 	}
-
-	var ports, clients []string
-	for _, q := range group {
-		ports, clients = append(ports, q.Ports), ordered.Union(clients, r.env.ShowAll(q.Clients))
-	}
-	return fmt.Sprintf("%s %s (called by %s):", r.env.Show(q.Service), strings.Join(ports, ", "), cmp.Or(rollout.List(clients), "no outside client"))
-}
-
-// printOpenQuestions prints the questions that a terminal has not shown already, and one command that answers them all.
-func (r *run) printOpenQuestions() {
-	open := slices.DeleteFunc(slices.Clone(r.Report.Questions), func(q api.Question) bool { return !q.Open() })
-	if len(open) == 0 || r.terminal != nil {
-		return
-	}
-	for i, list := range [][]api.Question{open, r.followUps} {
-		if i > 0 && len(list) > 0 {
-			r.paragraph()
-			r.out().Prose("If you answer narrow, these need an answer too:")
-			r.printed = false
-		}
-		for _, group := range r.grouped(list) {
-			if prompt := r.introduce(group); group[0].Ports != "" && !r.flags.Details {
-				r.out().Item(indent, "%s", strings.TrimSuffix(prompt, ":"))
-			}
-		}
-	}
-	r.out().Item("To answer: ", "%s", r.AnswerAll(slices.Concat(open, r.followUps)))
+	return g.Ports + ":"
 }

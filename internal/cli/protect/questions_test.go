@@ -73,7 +73,7 @@ func TestLargePlanHidesOnlyObservedCalls(t *testing.T) {
 	}
 	s := newShop(t, calls...)
 	const answer = "--answer " + published + "=outside"
-	s.protect("", answer, "outside  shop/db TCP/5432", "124 rules for calls that were seen", "!job-ab")
+	s.protect("", answer, "\noutside  ", "Rules for calls that were seen: 124 more", "!job-ab")
 	s.protect("", answer+" --details", "closed: ingress of shop/job-ab (watched", "observed: shop/job-ab → shop/db TCP/5432")
 	s.protect("d\nn\n", answer, "observed: shop/job-ab → shop/db TCP/5432", "!Done.")
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/restart"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/rollout"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/advice"
 )
 
 // planRestarts collects the restarts that the blockers need, so that the user can run them together.
@@ -125,49 +126,20 @@ func stopsAllPods(d *appsv1.Deployment) bool {
 	return unavailable >= replicas
 }
 
-// Above manyRestarts, a command has only the first maxRestarts without --details.
-const manyRestarts, maxRestarts = 20, 5
-
-// printRestarts prints one command for the restarts without downtime, and one for the others.
-func (r *run) printRestarts() {
-	var underWay []string
+// addRestarts adds one command for the restarts without downtime, and one for the others.
+func (r *run) addRestarts(s *Summary) {
+	byDowntime := map[bool][]string{}
 	for _, x := range r.Report.Restarts {
 		if x.UnderWay {
-			underWay = append(underWay, r.env.Show(x.Service))
+			s.Restarting = append(s.Restarting, r.Facts.Words.Name(x.Service))
+		} else {
+			byDowntime[x.Downtime] = append(byDowntime[x.Downtime], x.Service)
 		}
-	}
-	others := "them"
-	if len(underWay) > 0 {
-		others = "the others"
-		r.paragraph()
-		r.out().Prose("Do not restart %s again: Kubernetes has begun to replace the pods.", rollout.List(underWay))
-	}
-	if len(r.Report.Restarts) > len(underWay) {
-		r.paragraph()
-		r.out().Prose("Wait for the next deployment, or restart %s, but %s.", others, rollout.RestartCost)
 	}
 	for _, downtime := range []bool{false, true} {
-		var services []string
-		for _, x := range r.Report.Restarts {
-			if x.Downtime == downtime && !x.UnderWay {
-				services = append(services, x.Service)
-			}
-		}
-		if len(services) == 0 {
-			continue
-		}
-		heading := "Without downtime:"
-		if downtime {
-			heading = "With downtime:"
-		}
-		n := len(services)
-		if n > manyRestarts && !r.flags.Details {
-			n = min(n, maxRestarts)
-		}
-		r.out().Prose("%s", heading)
-		r.printCommands([]string{strings.Join(r.Facts.RestartAll(services[:n], r.Opts.Kubernetes), " && ")})
-		if n < len(services) {
-			r.out().Item(indent, "For a command that restarts all %d, add --details.", len(services))
+		if services := byDowntime[downtime]; len(services) > 0 {
+			line := strings.Join(r.Facts.RestartAll(services, r.Opts.Kubernetes), " && ")
+			s.Restarts = append(s.Restarts, RestartGroup{downtime, []advice.Advice{{Command: line, Purpose: advice.Restart, Services: services}}})
 		}
 	}
 }

@@ -53,7 +53,7 @@ func TestRestartsArePrintedTogether(t *testing.T) {
 	report := &rollout.Report{}
 	for _, name := range []string{"default/a", "default/b", "default/c"} {
 		f.Modes = append(f.Modes, api.ServiceMode{Service: name})
-		blocker := rollout.Blocker{Risk: rollout.RiskStart, Reason: "the start was not seen", Commands: f.Restart(name, false)}
+		blocker := rollout.Blocker{Risk: rollout.RiskStart, Reason: "the start was not seen", Remedies: restarting(f.Restart(name, false)[0])}
 		report.Services = append(report.Services, &rollout.Service{Name: name, Blockers: []rollout.Blocker{blocker}})
 	}
 	var out strings.Builder
@@ -61,9 +61,10 @@ func TestRestartsArePrintedTogether(t *testing.T) {
 	env.Output = "table"
 	r := &run{env: env, Run: &rollout.Run{Opts: &rollout.Options{Scope: command.Protect().Flag("-A")}, Facts: f, Report: report}}
 	r.planRestarts(t.Context())
-	r.printBlockers()
-	r.printRestarts()
-	const want = `waiting  default/a, default/b, default/c: the start was not seen
+	printResult(cli.NewView(&out, cli.Platform{}, false), r.result())
+	const want = `0 of 3 services are enforced, and 3 are waiting.
+
+waiting  default/a, default/b, default/c: the start was not seen
   to accept the risk: bulkhead protect -A --accept start
 
 Wait for the next deployment, or restart them, but a restart ends open connections, and data outside volumes can be lost.
@@ -103,7 +104,7 @@ func TestRestartUnderWayIsNotAdvisedAgain(t *testing.T) {
 	env.Output = "table"
 	report := &rollout.Report{Restarts: []rollout.Restart{{Service: "shop/db", Downtime: true, UnderWay: true}}}
 	r := &run{env: env, Run: &rollout.Run{Opts: &rollout.Options{Kubernetes: true}, Facts: &rollout.Facts{}, Report: report}}
-	r.printRestarts()
+	printResult(cli.NewView(&out, cli.Platform{}, false), r.result())
 	if got, want := out.String(), "Do not restart shop/db again: Kubernetes has begun to replace the pods.\n"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}

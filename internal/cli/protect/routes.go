@@ -8,7 +8,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/rollout"
-	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/advice"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -65,6 +65,7 @@ func (r *run) planRoutes(ctx context.Context) (plan rollout.Plan, summary string
 		if call.backend.Denied && call.backend.Obstacle == "" {
 			intent.Routes = append(intent.Routes,
 				api.Connection{Client: call.Client, Server: call.Server, Protocol: call.Protocol, Port: call.Port})
+			r.deniedRoutes = append(r.deniedRoutes, advice.Call{Client: call.Client, Server: call.Server, Protocol: call.Protocol, Port: call.Port})
 			step.Rules = append(step.Rules, api.ProposedRule{
 				Service:   call.Server,
 				Direction: policy.Ingress.String(),
@@ -122,15 +123,7 @@ func (r *run) acceptRoutes(ctx context.Context) error {
 		return err
 	}
 	if _, err = r.env.Apply(ctx, c.Request()); err == nil {
-		r.printAccepts(c)
+		r.accepted = append(r.accepted, c.Accepts...)
 	}
 	return err
-}
-
-// printAccepts prints the decisions of a change that was applied.
-func (r *run) printAccepts(c rollout.Change) {
-	for _, call := range c.Accepts {
-		e := api.Edge{Client: call.Client, Server: call.Server, Protocol: call.Protocol, Port: call.Port}
-		r.out().Item("accepted  ", "%s; to revoke it: %s", quote.Text(rollout.EdgeText(r.env.ShowEdge(e))), command.Deny(r.Facts.Call(e)))
-	}
 }

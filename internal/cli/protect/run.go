@@ -1,7 +1,8 @@
 // Package protect implements "bulkhead protect", which takes services from learning to enforcement.
 //
-// Package rollout plans the steps. This package makes the requests, asks the user (ask.go, questions.go), prints (print.go),
-// and takes the steps, by applying them (take.go) or by writing them to files (files.go).
+// Package rollout plans the steps. This package makes the requests, asks the user (ask.go, questions.go), and takes the
+// steps, by applying them (take.go) or by writing them to files (files.go). It describes all that in a [Result] (change.go,
+// summary.go), which is the only input of the printers (print.go, print_change.go).
 package protect
 
 import (
@@ -17,6 +18,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/rollout"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/proposal"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/advice"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 )
 
@@ -34,20 +36,27 @@ type run struct {
 	flags    Options // as given; the plans have their own copy
 	env      *cli.Env
 	client   *api.Client
-	terminal *bufio.Reader   // reads the user's replies; nil if the user cannot be asked
-	changed  bool            // a step was applied after the last measurement
-	taken    []*rollout.Step // in the order in which they were applied
+	terminal *bufio.Reader // reads the user's replies; nil if the user cannot be asked
+	changed  bool          // a step was applied after the last measurement
 
 	staleFolder bool // applying the output directory would revert changes of the active policies
 
-	asked       []string       // the IDs of the questions so far
-	followUps   []api.Question // printed with the open questions
-	explained   []api.Choice   // so far
-	noted       []string       // the notes that were printed
-	lastChoices string         // those of the latest question
-	offeredEach bool           // the answer each was explained for ports
-	open        []string       // see [rollout.Run.NoteOpen]
-	printed     bool           // the current paragraph has text
+	// These become parts of the result.
+	changes      []*Change
+	accepted     []api.Connection // the calls of routes that were accepted in review
+	deniedRoutes []advice.Call    // that the step for routes would allow
+	followUps    []api.Question
+	open         []string // see [rollout.Run.NoteOpen]
+	noted        []string // the notes that changes have
+	activations  []string // the notes on how to apply files, which follow all changes
+	next         rollout.Suggestion
+
+	// These keep the questions from repeating themselves.
+	asked       []string     // their IDs
+	explained   []api.Choice // so far
+	lastChoices string       // those of the latest question
+	offeredEach bool         // the answer each was explained for ports
+	prompted    bool         // the screen ends with a prompt or its explanation
 }
 
 // Run takes the next steps of the selected services. It prints the report and returns it. A run
@@ -55,6 +64,7 @@ type run struct {
 func Run(ctx context.Context, env *cli.Env, o Options) (*rollout.Report, error) {
 	r := &run{flags: o, env: env, client: env.Client()}
 	r.Run = rollout.NewRun(o.Options, advisor{env})
+	r.History = env.RawClient().Records
 	if err := r.openFolder(ctx); err != nil {
 		return nil, err
 	}
@@ -62,7 +72,7 @@ func Run(ctx context.Context, env *cli.Env, o Options) (*rollout.Report, error) 
 		r.terminal = bufio.NewReader(env.In)
 	}
 
-	do, conclusion := r.takeAll, r.printConclusion
+	do := r.takeAll
 	if o.Trial > 0 {
 		do = r.startTrial
 	} else if len(o.Requested) > 0 && !o.Close {
@@ -75,20 +85,17 @@ func Run(ctx context.Context, env *cli.Env, o Options) (*rollout.Report, error) 
 		}
 		r.Report.Done = false
 		r.Report.Error = err.Error()
-		conclusion = r.printStopped
 	}
 	r.warnOfIgnored()
-	if !env.PrintsText() { // the printer adapts those in text
-		r.adaptCommands()
-	}
-	return r.Report, cmp.Or(err, env.Print(r.Report, conclusion))
+	r.endPrompts()
+	return r.Report, cmp.Or(err, cli.Render(env, r.result(), printSummary)) // text has had the changes already
 }
 
 // warnOfIgnored names the arguments that had nothing to act on.
 func (r *run) warnOfIgnored() {
 	for _, value := range r.Opts.Accept {
 		if _, service, named := strings.Cut(value, ":"); named && !r.Opts.Selects(service) {
-			r.env.Warn("--accept %s has no effect: that service is not part of this run", proposal.ShownID(value, r.env.ShowService))
+			r.env.Warn("--accept %s has no effect: that service is not part of this run", proposal.ShownID(value, r.Facts.Words.Name))
 		}
 	}
 	for _, note := range r.Report.Notes {
@@ -148,8 +155,10 @@ func (r *run) conclude() {
 	if planned && r.terminal == nil {
 		next = next.Yes()
 	}
-	r.Report.Next = next.String()
+	r.setNext(r.Again(next))
 }
+
+func (r *run) setNext(s rollout.Suggestion) { r.next, r.Report.Next = s, s.Stored }
 
 // review reads the facts, and asks for the decisions that the services need.
 func (r *run) review(ctx context.Context) error {
@@ -188,9 +197,7 @@ func (r *run) takeNext(ctx context.Context) error {
 		return err
 	}
 	r.planRestarts(ctx)
-	if r.env.PrintsText() && r.terminal == nil {
-		r.followUps = r.FollowUps(ctx)
-	}
+	r.followUps = r.FollowUps(ctx)
 
 	if err := r.take(ctx, r.Report.Steps); err != nil {
 		return err
@@ -211,9 +218,7 @@ func (r *run) load(ctx context.Context, assess bool) (err error) {
 	if r.Facts, err = rollout.Load(ctx, r.client); err != nil {
 		return err
 	}
-	if r.env.PrintsText() {
-		r.Facts.UseDisplayNames()
-	}
+	r.Facts.UseWordsOf(r.env.Platform())
 	if r.Facts.Emergency && assess {
 		return errEmergency
 	}
@@ -245,7 +250,7 @@ func (r *run) refresh(ctx context.Context) error {
 		return err
 	}
 	if len(r.Report.Services) == 0 {
-		return fmt.Errorf("%s: no service is known; list services with: bulkhead mode", strings.Join(r.Opts.Scope.Args(), " "))
+		return fmt.Errorf("%s: no service is known; list services with: bulkhead mode", strings.TrimPrefix(r.Facts.Shown(r.Opts.Scope), "bulkhead "))
 	}
 	return nil
 }
@@ -257,30 +262,4 @@ func (r *run) remeasure(ctx context.Context) error {
 	}
 	r.changed = false
 	return r.Measure(ctx)
-}
-
-// adaptCommands makes the commands of the report begin as this invocation did.
-func (r *run) adaptCommands() {
-	for _, s := range r.Report.Services {
-		for _, b := range slices.Concat(s.Waits(), s.Accepted) {
-			for i, command := range b.Commands {
-				b.Commands[i] = r.env.Suggest(command) // b is a copy, but shares this slice with the report
-			}
-		}
-	}
-	for i := range r.Report.Denials {
-		r.Report.Denials[i].Commands = cli.Names(r.Report.Denials[i].Commands, r.env.Suggest)
-	}
-	for _, step := range r.Report.Steps {
-		step.Undo = r.env.Suggest(step.Undo)
-	}
-	for i, note := range r.Report.Notes {
-		r.Report.Notes[i] = r.env.Suggest(note)
-	}
-	for i, w := range r.Report.Waits {
-		r.Report.Waits[i].Reason = r.env.Suggest(w.Reason)
-		r.Report.Notes = append(r.Report.Notes, r.Report.Waits[i].Reason) // where scripts for v0.6.0 read it
-	}
-	r.Report.Commands = cli.Names(r.Report.Commands, r.env.Suggest)
-	r.Report.Next = r.env.Suggest(r.Report.Next)
 }

@@ -48,6 +48,8 @@ type scene struct {
 
 	lookedUp map[string][]string // the outside names of each service; nil if no lookup was seen
 
+	observed, down time.Duration // see [backend.Records]
+
 	afterApply func() // runs after each change of policies; may be nil
 }
 
@@ -105,7 +107,7 @@ func (b backend) Alerts(ctx context.Context, kind string, limit int) ([]json.Raw
 }
 
 func newScene(t testing.TB, services ...string) *scene {
-	s := &scene{t: t, accept: "traffic,start", addrs: map[string]netip.Addr{}}
+	s := &scene{t: t, accept: "traffic,start", observed: time.Hour, addrs: map[string]netip.Addr{}}
 	s.clock.Store(time.Now().Add(-time.Hour).Unix())
 	s.state = t.TempDir()
 	s.open(services...)
@@ -246,6 +248,10 @@ func (s *scene) execute(input string, args []string) (string, error) {
 func (s *scene) executeWith(in io.Reader, onTerminal bool, out io.Writer, args []string) error {
 	env := cli.NewEnv(in, out, out)
 	env.Interactive = onTerminal
+	return s.executeIn(env, args)
+}
+
+func (s *scene) executeIn(env *cli.Env, args []string) error {
 	root := &cobra.Command{Use: "bulkhead", SilenceErrors: true, SilenceUsage: true}
 	root.PersistentPreRunE = func(cmd *cobra.Command, _ []string) error { return env.CheckGlobals(cmd) }
 	env.GlobalFlags(root)

@@ -65,8 +65,8 @@ func TestPlanOmitsDeniedCallsBetweenMembers(t *testing.T) {
 func TestStepPrintsItsGains(t *testing.T) {
 	s := newShop(t, firstVisitor)
 	s.apply("enforce", networkPolicy("only-api", "podSelector: {}, "+fromAPI))
-	s.protect("", "--yes --answer "+published+"=outside", "only raise alerts", "!Now allowed")
-	s.protect("", "", "Now allowed: calls to shop/db from ", " on TCP/5432", "!No longer allowed")
+	s.protect("", "--yes --answer "+published+"=outside", "only raise alerts", "!Would allow")
+	s.protect("", "", "Would allow: calls to shop/db from ", " on TCP/5432", "!Would no longer allow")
 
 	report, _ := s.report("--yes")
 	gains := func(c api.PermissionChange) bool { return c.Service == "shop/db" && c.Gains == "TCP/5432" }

@@ -1,6 +1,7 @@
 package protect
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -11,7 +12,6 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/model/change"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/impact"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/rollout"
-	"github.com/bulkhead-firewall/bulkhead/internal/text/terminal"
 )
 
 // take shows some steps, and applies or writes those that are confirmed: first all that block nothing, and then the others.
@@ -29,18 +29,28 @@ func (r *run) take(ctx context.Context, steps []*rollout.Step) error {
 	return nil
 }
 
-func (r *run) takeBatch(ctx context.Context, b rollout.Batch) (err error) {
-	r.printPlan(b)
-	if !r.confirm(b) {
+func (r *run) takeBatch(ctx context.Context, b rollout.Batch) error {
+	c := r.describe(b)
+	r.changes = append(r.changes, c)
+	if confirmed, err := r.confirm(b, c); !confirmed || err != nil {
+		return err
+	}
+	return r.carryOut(ctx, b, c)
+}
+
+// showPart prints a part of the result at once, unless the output is JSON or YAML.
+func showPart[R any](r *run, part R, print func(cli.View, R)) error {
+	if !r.env.PrintsText() {
 		return nil
 	}
+	return cli.RenderPart(r.env, r.env.Out, part, print)
+}
+
+// carryOut applies or writes a batch that is confirmed.
+func (r *run) carryOut(ctx context.Context, b rollout.Batch, c *Change) (err error) {
 	if r.Opts.Out != "" {
-		for _, step := range b.Steps {
-			if err := r.write(ctx, step); err != nil {
-				return err
-			}
-		}
-		return nil
+		err := r.writeAll(ctx, b.Steps, &c.Outcome)
+		return cmp.Or(err, showPart(r, c.Outcome, printOutcome))
 	}
 
 	p := b.Preview
@@ -53,12 +63,19 @@ func (r *run) takeBatch(ctx context.Context, b rollout.Batch) (err error) {
 		return err
 	}
 
-	b.Request.Message += ": " + r.title(b.Steps)
+	b.Request.Message += ": " + c.Title
 	if len(b.Request.Message) > change.MaxMessage {
 		b.Request.Message = strings.ToValidUTF8(b.Request.Message[:change.MaxMessage], "")
 	}
 	b.Request.Token = p.Token // it covers the time after this check
-	return r.apply(ctx, b)
+	if err := r.apply(ctx, b, &c.Outcome); err != nil {
+		return err
+	}
+	if err := showPart(r, c.Outcome, printOutcome); err != nil || len(c.Outcome.Advice) == 0 {
+		return err // without a way back, no rule has changed
+	}
+	r.changed = true
+	return r.awaitActive(ctx, b.Steps)
 }
 
 // checkUnchanged returns an error if the traffic, the policies or the modes have changed in a way that the user has not
@@ -79,7 +96,7 @@ func (r *run) checkUnchanged(ctx context.Context, b rollout.Batch, p api.Preview
 	}
 
 	if unintended := r.UnintendedByAll(ctx, b.Steps, p); len(unintended) > 0 {
-		return cli.Refused("the change would now %s"+again, impact.Describe(unintended[0], r.env.Show))
+		return cli.Refused("the change would now %s"+again, impact.Describe(unintended[0], r.Facts.Words.End))
 	}
 
 	shown := cli.EffectLines(r.env.Platform(), gainsOf(b.Preview.Effect))
@@ -92,42 +109,37 @@ func (r *run) checkUnchanged(ctx context.Context, b rollout.Batch, p api.Preview
 }
 
 // apply sends a batch as one change.
-func (r *run) apply(ctx context.Context, b rollout.Batch) error {
+func (r *run) apply(ctx context.Context, b rollout.Batch, outcome *Outcome) error {
 	result, err := r.env.Apply(ctx, b.Request)
 	var refusal *api.Error
 	if step := b.Steps[0]; errors.As(err, &refusal) && refusal.Patch != "" && (step.Action == rollout.Narrow || step.Action == rollout.Prune) {
 		step.Patch = refusal.Patch
-		r.out().Verbatim("", refusal.Message)
-		r.paragraph()
-		r.printYAML(step.Patch)
-		r.Report.Waitf("", "the change of %s waits until its patch is applied where the policies are defined", policyNames(step.Change.Docs))
+		outcome.Refusal, outcome.YAML = r.env.Platform().Invoked(refusal.Message), refusal.Patch
+		r.Report.Waitf("", "the change of %s waits until its patch is applied where the policies are defined", r.policyNames(step.Change.Docs))
 		return nil
 	}
 	if err != nil {
 		return err
 	}
 
+	outcome.State = rollout.Recorded
 	for _, step := range b.Steps {
 		r.Advance(step)
+		if step.State == rollout.Applied {
+			outcome.State = rollout.Applied
+		}
 	}
-	r.taken = append(r.taken, b.Steps...)
 	if b.Request.Do == api.DoDelete { // the policies had no effect, so there is nothing to undo
-		r.out().Prose("Done.")
 		return nil
 	}
 
-	outcome := "This is recorded, but it affects no call."
 	for _, step := range b.Steps {
-		if step.Undo = result.Undo; step.State == rollout.Applied {
-			outcome = "Done."
-		}
+		step.Undo = result.Undo
 	}
-	if result.Undo == "" { // the daemon is older, or the change could not be recorded
-		r.out().Prose("%s To revert this change, see: %s", outcome, terminal.Verbatim("bulkhead policy history"))
-	} else {
-		r.out().Prose("%s To revert this change: %s", outcome, terminal.Verbatim(result.Undo))
+	r.accepted = append(r.accepted, b.Steps[0].Change.Accepts...)
+	outcome.Advice = r.env.UndoAdvice(result)
+	if len(outcome.Advice) == 0 { // the daemon is older, or the change could not be recorded
+		outcome.Advice = r.invokedAdvice(rollout.Inspect("bulkhead policy history").Advice)
 	}
-	r.printAccepts(b.Steps[0].Change)
-	r.changed = true
-	return r.awaitActive(ctx, b.Steps)
+	return nil
 }

@@ -19,7 +19,7 @@ func (r *run) title(steps []*rollout.Step) string {
 			i, joined = len(joined), append(joined, rollout.Step{Action: step.Action, Until: step.Until})
 		}
 		all := &joined[i]
-		all.Services = ordered.Union(all.Services, r.env.ShowAll(step.Services))
+		all.Services = ordered.Union(all.Services, r.Facts.Words.Names(step.Services))
 		if step.Application != "" {
 			all.Services = append(all.Services, step.Application)
 		}
@@ -119,6 +119,6 @@ func enumerate(parts []string, conjunction string) string {
 	return strings.Join(parts[:last], ", ") + ", " + conjunction + " " + parts[last]
 }
 
-func policyNames(docs []rollout.Document) string {
-	return rollout.List(cli.Names(docs, func(d rollout.Document) string { return d.Key.String() }))
+func (r *run) policyNames(docs []rollout.Document) string {
+	return rollout.List(cli.Names(docs, func(d rollout.Document) string { return r.Facts.Words.Policy(d.Key) }))
 }

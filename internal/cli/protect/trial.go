@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/internal/model/rollout"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/advice"
 )
 
 // startTrial lets the named services make new calls for a limited time. It takes no other step, because the services
@@ -24,9 +25,9 @@ func (r *run) startTrial(ctx context.Context) error {
 	r.Report.Done = step.State == rollout.Applied
 	switch {
 	case step.State != rollout.Planned:
-		r.Report.Next = r.Facts.Covering(step.Services).String()
+		r.setNext(r.Facts.Protecting(step.Services))
 	case r.terminal == nil:
-		r.Report.Next = r.Command().Option("--trial", r.Opts.Trial.String()).Yes().String()
+		r.setNext(r.Facts.Suggest(advice.Open, r.Command().Option("--trial", r.Opts.Trial.String()).Yes(), step.Services...))
 	}
 	return nil
 }

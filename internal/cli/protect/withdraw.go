@@ -25,6 +25,5 @@ func (r *run) withdrawRefused(ctx context.Context) (rollout.Plan, error) {
 	if r.Report = rollout.NewReport(); err != nil {
 		return taken, err
 	}
-	r.paragraph()
 	return taken, r.refresh(ctx)
 }

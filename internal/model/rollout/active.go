@@ -5,6 +5,8 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/policytext"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/advice"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/terminal"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -14,7 +16,9 @@ func inactive(m api.ServiceMode) []Blocker {
 		return nil
 	}
 	p := m.Protection
-	return []Blocker{{Reason: "it is " + p.Status + ": " + p.Reason, Commands: []string{"bulkhead doctor"}, state: p.Status, verbatim: p.Reason}}
+	b := because(Sayf("it is %s: %s", p.Status, terminal.Message(p.Reason)))
+	b.Remedies, b.state = remedies(literal(advice.Inspect, "bulkhead doctor")), p.Status
+	return []Blocker{b}
 }
 
 // overridden returns a blocker if a service is not in mode enforce after a step that should have put it there.
@@ -23,7 +27,7 @@ func overridden(m api.ServiceMode) []Blocker {
 		return nil
 	}
 	reason := "its mode is still " + m.Mode + "; another setting may override the change"
-	return []Blocker{{Reason: reason, Commands: []string{"bulkhead mode"}}}
+	return []Blocker{{Reason: reason, Remedies: remedies(literal(advice.Inspect, "bulkhead mode"))}}
 }
 
 // has reports whether a policy exists in the wanted form: as a shadow or active. The policy of a trial matches either.

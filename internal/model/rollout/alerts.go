@@ -11,8 +11,8 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/alert"
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/advice"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
-	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -48,13 +48,9 @@ func (f *Facts) openAlerts(service string) (out []Blocker) {
 		for _, e := range a.Details.Edges {
 			client := cmp.Or(e.Client, a.Client.Service)
 			if e.Verdict == policy.Alert && e.Passed.IsZero() && (client == service || e.Server == service) && f.isOnlyInAlert(client, e) {
-				show := command.ShowAlert(a.ID).String()
-				out = append(out, Blocker{
-					Risk:     RiskBreaks,
-					Reason:   "an alert is open: " + quote.Text(e.Reason) + "; see: " + show,
-					Commands: []string{command.AckAlert(a.ID).String()},
-					verbatim: show,
-				})
+				b := because(Sayf("an alert is open: %s; see: %s", e.Reason, f.Suggest(advice.Inspect, command.ShowAlert(a.ID)).unlisted()))
+				b.Risk, b.Remedies = RiskBreaks, remedies(f.Suggest(advice.Record, command.AckAlert(a.ID)))
+				out = append(out, b)
 			}
 		}
 	}

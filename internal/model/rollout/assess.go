@@ -9,9 +9,9 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/apirow"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/declared"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/advice"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
-	"github.com/bulkhead-firewall/bulkhead/internal/text/terminal"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -140,19 +140,19 @@ func (f *Facts) Blockers(m api.ServiceMode, next Action, o *Options) (out []Bloc
 	if r := m.Response; r != nil { // a step that sets a mode would end it
 		out = append(out, Blocker{
 			Reason:   "a response to an alert enforces it only until " + r.Until.Local().Format("Jan _2 15:04"),
-			Commands: []string{command.AckAlert(r.Alert).String()},
+			Remedies: remedies(f.Suggest(advice.Open, command.AckAlert(r.Alert), m.Service)),
 		})
 	}
 	for _, e := range f.undecided() {
 		if touches(e.Edge, m.Service) {
-			out = append(out, Blocker{Reason: f.describe(e), Commands: f.decisions(e, o), Edge: e.Edge})
+			out = append(out, Blocker{Reason: f.describe(e), Remedies: f.decisions(e, o), Edge: e.Edge})
 		}
 	}
 	switch {
 	case f.Team && f.onlySetsMode(m.Service, next) && !canCarry(m, actions[next].mode):
 		return append(out, Blocker{
 			Reason:   "only a cluster administrator can change its mode, with this command",
-			Commands: []string{o.Scope.String()},
+			Remedies: remedies(f.Suggest(advice.Protect, o.Scope, f.covered(o)...)),
 		})
 	case f.Team || next == Update:
 		// A user without access to the daemons cannot read whether learning is complete. The step that enforces lists
@@ -174,7 +174,7 @@ func (f *Facts) unready(m api.ServiceMode, o *Options) (out []Blocker) {
 	if f.neverRan(m.Service) {
 		run := fmt.Sprintf("kubectl -n %s create job %s --from=cronjob/%s",
 			quote.Shell(namespace), quote.Shell(name+declared.ManualSuffix), quote.Shell(name))
-		return []Blocker{{Risk: RiskJob, Reason: "no call of this CronJob was seen; run it once", Commands: []string{run}}}
+		return []Blocker{{Risk: RiskJob, Reason: "no call of this CronJob was seen; run it once", Remedies: remedies(literal(advice.Restart, run, m.Service))}}
 	}
 	out = f.unseenBlockers(m)
 	learning := f.Learning[m.Service]
@@ -183,48 +183,48 @@ func (f *Facts) unready(m api.ServiceMode, o *Options) (out []Blocker) {
 		out = append(out, Blocker{
 			Risk:     RiskStart,
 			Reason:   "the start was not seen, so calls may be missing",
-			Commands: f.Restart(m.Service, o.Kubernetes),
+			Remedies: f.restarting(m.Service, o.Kubernetes),
 		})
 	}
 	for _, server := range learning.Unsettled {
 		out = append(out, Blocker{
 			Risk:     RiskStart,
 			Reason:   f.Words.Name(server) + " listens on an undeclared ephemeral port; a restart shows whether that port changes",
-			Commands: f.Restart(server, o.Kubernetes),
+			Remedies: f.restarting(server, o.Kubernetes),
 		})
 	}
 	if !learning.Ready && !learning.EnoughTraffic {
-		b := Blocker{
-			Risk:     RiskTraffic,
-			Reason:   "too few calls were seen to expect that none is missing; wait for more traffic, and see: bulkhead learn",
-			verbatim: "bulkhead learn",
-		}
+		b := because(Sayf("too few calls were seen to expect that none is missing; wait for more traffic, and see: %s", Inspect("bulkhead learn")))
 		if m.Workloads == 0 {
-			b.Reason = "too few runs were seen; run it again, or wait for its next runs"
-			b.IfGone = true
-			b.Commands = []string{command.ForgetFlows(f.Words.Name(m.Service)).String()}
+			b = Blocker{Reason: "too few runs were seen; run it again, or wait for its next runs", IfGone: true, Remedies: f.forgetting(m.Service)}
 		}
+		b.Risk = RiskTraffic
 		out = append(out, b)
 	}
 	return out
 }
 
+// forgetting returns the remedy for a service that will not run again.
+func (f *Facts) forgetting(service string) Remedies {
+	return remedies(f.Suggest(advice.Record, command.ForgetFlows(service), service))
+}
+
 // enforcedNotes describes the limits of the protection of an enforced service.
-func (f *Facts) enforcedNotes(m api.ServiceMode) []terminal.Text {
+func (f *Facts) enforcedNotes(m api.ServiceMode) []Sentence {
 	denied := slices.ContainsFunc(f.Review.Denied, func(e api.HeldEdge) bool { return !e.Futile && touches(e.Edge, m.Service) })
 	name := f.Words.Name(m.Service)
 	switch {
 	case f.lacksRules(m.Service): // the next step changes its policies
 	case len(f.Own(m.Service)) > 0:
 		if len(m.Isolated) == 1 {
-			return []terminal.Text{terminal.Textf("only the calls %s %s are restricted; "+
-				"to see a policy for both directions: %s", toOrFrom(m.Isolated[0]), name, command.Generate(name))}
+			return []Sentence{Sayf("only the calls %s %s are restricted; "+
+				"to see a policy for both directions: %s", toOrFrom(m.Isolated[0]), name, f.Suggest(advice.Inspect, command.Generate(m.Service)))}
 		}
 	case len(m.Isolated) == len(directions) && f.hasOwnRules(m.Service): // those and the closing policy suffice
 	case denied: // mode learn is not suggested, because the other end would still deny the connections
-		return []terminal.Text{terminal.Textf("%s has no policy of its own; allowing one of its blocked calls creates one", name)}
+		return []Sentence{Sayf("%s has no policy of its own; allowing one of its blocked calls creates one", name)}
 	case !f.isInTrial(m.Service): // a trial has its own note
-		return []terminal.Text{terminal.Textf("%s has no policy of its own; to find its calls: %s", name, command.Trial(time.Hour, name))}
+		return []Sentence{Sayf("%s has no policy of its own; to find its calls: %s", name, f.Suggest(advice.Open, command.Trial(time.Hour, m.Service), m.Service))}
 	}
 	return nil
 }

@@ -33,12 +33,12 @@ spec:
 `
 )
 
-// closeCommands returns the command that closes the namespace or project of a service.
-func (r *Run) closeCommands(service string) []string {
-	if r.Opts.Namespace != "" {
-		return []string{r.Command().Flag("--close").String()}
+// closing suggests to close the namespace or project of a service.
+func (r *Run) closing(service string) Suggestion {
+	if r.Opts.Namespace == "" {
+		r = r.withinApplication(r.Facts.applicationOf(service))
 	}
-	return []string{r.within(command.Protect().In(r.Facts.applicationOf(service))).Command().Flag("--close").String()}
+	return r.Again(r.Command().Flag("--close"))
 }
 
 // needsSteps reports whether a service is not enforced yet, and has connections.
@@ -59,7 +59,7 @@ func (r *Run) PlanClosing(ctx context.Context) (plan Plan, first error) {
 	for _, part := range r.closable() {
 		name := part.Opts.Namespace
 		if r.Facts.Team && !r.Facts.CarriesModes() {
-			plan.Notef("future services are open; only a cluster administrator can close %s: %s", name, r.Opts.Scope.Flag("--close"))
+			plan.Notef("future services are open; only a cluster administrator can close %s: %s", name, r.Again(r.Opts.Scope.Flag("--close")))
 			continue
 		}
 		if r.Opts.Namespace == "" && part.coversOnlyProject() && r.Facts.projectLabel(name) == "" {
@@ -72,7 +72,7 @@ func (r *Run) PlanClosing(ctx context.Context) (plan Plan, first error) {
 		}
 		if c := step.Change; c.Namespace != "" && r.Opts.Out == "" {
 			if reason := r.managed(ctx, api.ModeLabel{Namespace: name, Mode: c.Mode}); reason != "" {
-				plan.Waitf("", "%s: %s", reason, terminal.Verbatim(r.withFiles(name)))
+				plan.Waitf("", "%s: %s", reason, r.withFiles(name).unlisted())
 				continue
 			}
 		}
@@ -151,14 +151,14 @@ func (r *Run) closingStep(ctx context.Context) (*Step, error) {
 	step := &Step{Action: Close, State: Planned, Application: name, closes: r.Report.Names()}
 	step.SetChange(c)
 	for _, d := range kept {
-		step.Adds = append(step.Adds, "rules for calls that you have allowed, in "+d.Key.String())
+		step.Adds = append(step.Adds, "rules for calls that you have allowed, in "+r.Facts.Words.Policy(d.Key))
 	}
 	p, err := r.Preview(ctx, step)
 	if err != nil {
 		return nil, err
 	}
 	if closing := c.Docs[0]; closing.Edit == nil && slices.Contains(p.Changed, closing.Key.String()) {
-		return nil, fmt.Errorf("close %s: it would replace %s; rename that policy first", name, closing.Key)
+		return nil, fmt.Errorf("close %s: it would replace %s; rename that policy first", name, r.Facts.Words.Policy(closing.Key))
 	}
 	if broken := impact.OfKind(r.Unintended(ctx, step, p), breaks); len(broken) > 0 {
 		return nil, r.brokenByClosing(broken[0])
@@ -236,12 +236,11 @@ func (r *Run) brokenByClosing(c api.Consequence) error {
 		name := r.Facts.Words.Name(service)
 		isTried := slices.ContainsFunc(r.trials, func(t *narrowTrial) bool { return slices.Contains(t.services, service) })
 		if isTried || r.isNarrowed(service) { // the user has given that answer already
-			return command.Errorf("%w; the narrower policies of %s must be active first; to continue: %s", err, name, r.Command())
+			return fmt.Errorf("%w; the narrower policies of %s must be active first; to continue: %s", err, name, r.Again(r.Command()))
 		}
-		return command.Errorf("%w; first give %s rules for both directions: %s", err, name, r.narrowCommand(service))
+		return fmt.Errorf("%w; first give %s rules for both directions: %s", err, name, r.narrowCommand(service))
 	}
-	call := r.Facts.Call(*c.Call)
-	return command.Errorf("%w; first run: %s; or: %s", err, command.Allow(call).Out(r.Opts.Out), command.Deny(call).Out(r.Opts.Out))
+	return fmt.Errorf("%w; first run: %s; or: %s", err, r.allow(*c.Call), r.deny(*c.Call))
 }
 
 // closingChange returns the closing policy, which carries the mode enforce, and the modes that go with it.
@@ -313,7 +312,6 @@ func (r *Run) requirement() string {
 			"to deny them until it has a policy, set enforce for " + quote.Shell(namespace) + " in namespaceModes"
 	}
 	// Mode learn would not do: the enforced servers of the new service would still deny it.
-	remedy := command.Trial(time.Hour, cmp.Or(project, namespace)+"/NAME")
-	r.verbatim = append(r.verbatim, remedy.String())
-	return "a new service can only use DNS until it has a policy; to find its calls, run this before you deploy it: " + remedy.String()
+	example := terminal.Verbatim(command.Trial(time.Hour, cmp.Or(project, namespace)+"/NAME").String())
+	return r.risk(Sayf("a new service can only use DNS until it has a policy; to find its calls, run this before you deploy it: %s", example))
 }

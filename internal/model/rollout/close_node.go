@@ -9,13 +9,12 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
-	"github.com/bulkhead-firewall/bulkhead/internal/model/apirow"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/permit"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/advice"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
-	"github.com/bulkhead-firewall/bulkhead/internal/text/terminal"
 )
 
 // watchProbes is how long a shadow must have run before the node of a service with probes is closed. Only under a shadow
@@ -40,7 +39,7 @@ func (r *Run) PlanCloseNode(ctx context.Context, now *Facts) (Plan, error) {
 	for _, x := range r.exposure.Services {
 		if x.OpenToNode && r.Opts.Selects(x.Service) && (x.Mode != enforceMode || !x.Ingress.Isolated) {
 			plan.Waitf("", "%s stays open to its %s: the calls to it are not enforced yet; first run: %s",
-				r.Facts.Words.Name(x.Service), r.Facts.Words.Node(), command.Protect(r.Facts.Words.Name(x.Service)))
+				r.Facts.Words.Name(x.Service), r.Facts.Words.Node(), r.Facts.Suggest(advice.Protect, command.Protect(x.Service), x.Service))
 		}
 	}
 	return plan, err
@@ -64,7 +63,7 @@ func (r *Run) planNodes(ctx context.Context, now *Facts, services []string) (pla
 			plan.Waitf("", "%s stays open to its %s: %s", r.Facts.Words.Name(x.Service), r.Facts.Words.Node(), quote.Text(x.Obstacle))
 		case now.nodeShadow(x.Service) == nil:
 			r.addNodeShadow(try, x)
-		case !r.awaitsProbeClients(&plan, x, now.nodeShadow(x.Service)):
+		case !r.awaitsProbeClients(ctx, &plan, x, now.nodeShadow(x.Service)):
 			tried = append(tried, x)
 		}
 	}
@@ -141,14 +140,18 @@ func (r *Run) addNodeShadow(step *Step, x api.NodeClosing) {
 }
 
 // awaitsProbeClients reports whether a shadow is too young to have seen the pods that call the port of a probe.
-func (r *Run) awaitsProbeClients(plan *Plan, x api.NodeClosing, shadow *ActivePolicy) bool {
-	left := time.Until(shadow.Applied.Add(watchProbes))
-	if len(x.Probes) == 0 || x.OpenProbes != "" || left <= 0 || accepts(r.Opts.Accept, RiskTraffic, x.Service) {
+func (r *Run) awaitsProbeClients(ctx context.Context, plan *Plan, x api.NodeClosing, shadow *ActivePolicy) bool {
+	if len(x.Probes) == 0 || x.OpenProbes != "" || accepts(r.Opts.Accept, RiskTraffic, x.Service) {
+		return false
+	}
+	missed := r.observe(ctx, map[string]time.Time{x.Service: shadow.Applied})[x.Service].Missed
+	left := time.Until(shadow.Applied.Add(watchProbes + missed))
+	if left <= 0 {
 		return false
 	}
 	name := r.Facts.Words.Name(x.Service)
 	plan.Waitf("", "%s waits %s for pods on the host network that call the ports of its probes; to accept the risk: %s",
-		name, left.Round(time.Second), r.Command().Option("--accept", RiskTraffic+":"+name))
+		name, left.Round(time.Second), r.Accepting(RiskTraffic, x.Service))
 	return true
 }
 
@@ -193,9 +196,9 @@ func (r *Run) describeClosing(step *Step, x api.NodeClosing) {
 	}
 	if step.Action == TryNode {
 		for _, c := range x.Undecided {
-			call := apirow.CallOf(api.Edge{Client: c.Client, Server: c.Server, Protocol: c.Protocol, Port: c.Port}).Shown(words.End)
-			step.Risks = append(step.Risks, terminal.Textf("%s → %s %s/%d was not learned, so the next run needs: %s; or: %s",
-				words.Node(), name, c.Protocol, c.Port, command.Allow(call).Out(r.Opts.Out), command.Deny(call).Out(r.Opts.Out)).String())
+			call := api.Edge{Client: c.Client, Server: c.Server, Protocol: c.Protocol, Port: c.Port}
+			step.Risks = append(step.Risks, r.risk(Sayf("%s → %s %s/%d was not learned, so the next run needs: %s; or: %s",
+				words.Node(), name, c.Protocol, c.Port, r.allow(call), r.deny(call))))
 		}
 	}
 

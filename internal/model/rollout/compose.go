@@ -14,7 +14,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/directory"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/restart"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
-	"github.com/bulkhead-firewall/bulkhead/internal/text/terminal"
+	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
 // Labels that Compose sets on containers.
@@ -111,7 +111,8 @@ func (f *Facts) unseenBlockers(m api.ServiceMode) []Blocker {
 
 	b := Blocker{Risk: RiskJob, Reason: unseen.describe(m.Project) + "; if a container was removed, deploy it as you usually do"}
 	for _, name := range unseen {
-		b.Commands = append(b.Commands, f.startUnseen(m.Project, name)...)
+		start := restarts(identity.Service{Namespace: policy.DefaultNamespace, Name: m.Project + "-" + name}.String(), f.startUnseen(m.Project, name))
+		b.Commands, b.Advice = append(b.Commands, start.Commands...), append(b.Advice, start.Advice...)
 	}
 	return []Blocker{b}
 }
@@ -134,10 +135,10 @@ func (f *Facts) startUnseen(project, name string) (commands []string) {
 }
 
 // unseenNotes is like unseenBlockers for a service that is enforced already, which gets a note instead.
-func (f *Facts) unseenNotes(m api.ServiceMode) []terminal.Text {
+func (f *Facts) unseenNotes(m api.ServiceMode) []Sentence {
 	if unseen, found := f.unseen[m.Project]; found {
-		check := terminal.Verbatim("docker compose config | bulkhead policy simulate -f - -n " + quote.Shell(m.Project))
-		return []terminal.Text{terminal.Textf("%s; check them with: %s", unseen.describe(m.Project), check)}
+		check := Inspect("docker compose config | bulkhead policy simulate -f - -n " + quote.Shell(m.Project))
+		return []Sentence{Sayf("%s; check them with: %s", unseen.describe(m.Project), check)}
 	}
 	return nil
 }

@@ -7,13 +7,11 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/flow"
-	"github.com/bulkhead-firewall/bulkhead/internal/directory"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/apirow"
 	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/count"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
-	"github.com/bulkhead-firewall/bulkhead/internal/text/terminal"
 )
 
 // The states of an edge in review that this package distinguishes.
@@ -31,9 +29,9 @@ const maxPerClient = 5
 // service from being done.
 type Denial struct {
 	api.HeldEdge
-	Commands []string `json:"commands,omitempty"` // any one of them settles it
-	Sweep    string   `json:"sweep,omitempty"`    // the ID of the alert about the sweep that it is part of
-	Passed   bool     `json:"passed,omitempty"`   // a waiver has let it pass, and it was not blocked
+	Remedies        // any one of them settles it
+	Sweep    string `json:"sweep,omitempty"`  // the ID of the alert about the sweep that it is part of
+	Passed   bool   `json:"passed,omitempty"` // a waiver has let it pass, and it was not blocked
 }
 
 // denials returns the open denials of the selected services, first those of trials, then those most likely to be an
@@ -52,13 +50,13 @@ func (f *Facts) denials(o *Options) (open []Denial, futile int) {
 			futile++
 			continue
 		case e.Decided == nil && (e.State == StateDenied || len(e.DeniedBy) > 0):
-			d.Commands = f.decisions(d.HeldEdge, o)
+			d.Remedies = f.decisions(d.HeldEdge, o)
 		case e.State == StateAccepted && e.Rule != "":
 			d.Reason = "you allowed it, but the rule " + e.Rule + " denies it; edit that rule, or deny the call"
-			d.Commands = f.decisions(d.HeldEdge, o)
+			d.Remedies = f.decisions(d.HeldEdge, o)
 		case e.State == StateAccepted && len(deniersOutsideRun) > 0:
 			d.Reason = "you allowed it, but " + f.list(deniersOutsideRun) + " still lacks the rule"
-			d.Commands = []string{AllowCommand(e, f.Words.Name).Out(o.Out).String()}
+			d.Remedies = remedies(f.Allow(pooledCall(e), o.Out))
 		default:
 			continue
 		}
@@ -85,14 +83,16 @@ func (f *Facts) lookupDenial(l api.DeniedLookup, o *Options) Denial {
 		d.Passed = true
 	}
 
-	client := f.Words.Name(l.Client)
-	lookup := command.Lookup(client, l.Name)
+	lookup, call := command.Lookup(l.Client, l.Name), command.AfterLookup(l.Client, l.Name)
+	d.Remedies = remedies(f.Allow(lookup, o.Out), f.Deny(lookup, o.Out))
 	if l.Rule != "" {
 		d.Reason += "; the rule " + l.Rule + " also denies calls to it"
-	} else if call := command.AfterLookup(client, l.Name); call != lookup {
-		d.Commands = []string{command.Allow(call).Out(o.Out).String()}
+	} else if call != lookup {
+		// Scripts take the first command for the call, while the advice begins with the narrowest remedy.
+		wider := f.Allow(call, o.Out)
+		d.Commands = slices.Insert(d.Commands, 0, wider.Stored)
+		d.Advice = slices.Insert(d.Advice, 1, wider.Advice)
 	}
-	d.Commands = append(d.Commands, command.Allow(lookup).Out(o.Out).String(), command.Deny(lookup).Out(o.Out).String())
 	return d
 }
 
@@ -101,30 +101,35 @@ func (d Denial) IsLookup() bool { return d.Protocol == api.ProtocolLookup }
 
 // decisions returns the commands that allow and refuse a connection. No command overrides a Deny rule, or allows the
 // address of a pod.
-func (f *Facts) decisions(e api.HeldEdge, o *Options) []string {
+func (f *Facts) decisions(e api.HeldEdge, o *Options) Remedies {
 	// Denying one port refuses its whole pool. Denying the range would also deny other calls within it.
-	allow, deny := AllowCommand(e, f.Words.Name).Out(o.Out), command.Deny(f.Call(e.Edge)).Out(o.Out)
+	allow := f.Allow(pooledCall(e), o.Out)
 	if len(e.Addresses) > 0 { // denying the world would also stop the clients that policy allows
 		e.Client = e.Addresses[0]
-		deny = command.Deny(f.Call(e.Edge)).Out(o.Out)
 	}
+	deny := f.Deny(apirow.CallOf(e.Edge), o.Out)
+
 	switch {
 	case f.Team:
-		return teamDecision(e, o)
+		return f.teamDecision(e, o)
 	case e.Rule != "" || e.State == StateAccepted || e.UnknownPod:
-		return []string{deny.String()}
+		return remedies(deny)
 	}
-	return []string{allow.String(), deny.String()}
+	return remedies(allow, deny)
 }
 
-// AllowCommand returns the command that allows a connection in review, with all ports that its decision covers.
-// show returns the name to print for a service.
-func AllowCommand(e api.HeldEdge, show func(string) string) command.Command {
-	call := apirow.CallOf(e.Edge).Shown(show)
+// pooledCall returns a connection in review, with all ports that its decision covers.
+func pooledCall(e api.HeldEdge) command.Call {
+	call := apirow.CallOf(e.Edge)
 	if e.Pool != nil {
 		call.Port, call.EndPort = e.Pool.First, e.Pool.Last
 	}
-	return command.Allow(call)
+	return call
+}
+
+// AllowCommand returns the command that allows a connection in review. show returns the name to print for a service.
+func AllowCommand(e api.HeldEdge, show func(string) string) command.Command {
+	return command.Allow(pooledCall(e).Shown(show))
 }
 
 func (d Denial) fromOutside() bool { return !strings.Contains(d.Client, "/") }
@@ -173,7 +178,7 @@ func (f *Facts) starvedBy(service string, o *Options) (out []Blocker) {
 		}
 	}
 	for _, d := range FirstDenials(blocking) {
-		out = append(out, Blocker{Reason: f.edgeText(d.Edge) + " is denied: " + quote.Text(d.Reason), Commands: d.Commands, Edge: d.Edge})
+		out = append(out, Blocker{Reason: f.edgeText(d.Edge) + " is denied: " + quote.Text(d.Reason), Remedies: d.Remedies, Edge: d.Edge})
 	}
 	return out
 }
@@ -191,7 +196,7 @@ func (r *Run) Askable() []api.HeldEdge {
 }
 
 // futileNote describes the denials that are not listed.
-func futileNote(n int, words directory.Words) terminal.Text {
+func futileNote(n int, words Words) Sentence {
 	text := count.Of(n, "further denial went", "further denials went") + " to closed ports or ended " + words.Pod() + "s"
-	return terminal.Textf("%s; see: %s", text, terminal.Verbatim("bulkhead review --all"))
+	return Sayf("%s; see: %s", text, Inspect("bulkhead review --all"))
 }

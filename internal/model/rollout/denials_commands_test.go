@@ -19,7 +19,7 @@ func TestDecisionCommands(t *testing.T) {
 			"bulkhead allow a/web a/ftp TCP/30000-30100, bulkhead deny a/web a/ftp TCP/30007"},
 	} {
 		commands := new(Facts).decisions(api.HeldEdge{Edge: edge, Pool: tt.pool}, &Options{Out: tt.out})
-		if got := strings.Join(commands, ", "); got != tt.want {
+		if got := strings.Join(commands.Commands, ", "); got != tt.want {
 			t.Errorf("got %s, want %s", got, tt.want)
 		}
 	}

@@ -8,8 +8,8 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/exposure"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/advice"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
-	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/terminal"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -58,8 +58,8 @@ func (r *Run) NoteExposure(ctx context.Context) {
 		s.Excess = x.Excess
 		measured = append(measured, *x)
 		if s.Protected() && x.Ingress.Open && x.Egress.Open && x.Excess > 0 && !r.Facts.isInTrial(s.Name) {
-			see := command.Exposure().In(r.Facts.applicationOf(s.Name)).String()
-			s.Blockers = append(s.Blockers, Blocker{Reason: "its policies deny nothing; see: " + see, verbatim: see})
+			see := r.Facts.Suggest(advice.Inspect, command.Exposure().In(r.Facts.applicationOf(s.Name)))
+			s.Blockers = append(s.Blockers, because(Sayf("its policies deny nothing; see: %s", see.unlisted())))
 		}
 	}
 	for _, limit := range exposure.ServiceLimits(measured, r.Facts.Words.Name) {
@@ -83,11 +83,11 @@ func (r *Run) noteRefused(ctx context.Context, key policy.Key, c api.Connection)
 	p, err := r.Advisor.Patch(ctx, api.PatchRequest{Deny: true, Calls: []api.Call{{Connection: c}}}, r.Opts.Out)
 	if err == nil && len(p.Obstacles) > 0 {
 		r.Report.Commands = command.Merge(r.Report.Commands, p.Commands...)
-		r.Report.Notef("you denied a call, but %s", quote.Text(p.Obstacles[0]))
+		r.Report.Notef("you denied a call, but %s", terminal.Message(p.Obstacles[0]))
 		return
 	}
-	call := command.Call{Client: c.Client, Server: c.Server, Protocol: c.Protocol, Port: c.Port}.Shown(r.Facts.Words.Name)
-	r.Report.Notef("%s still allows a call that you denied; to remove it: %s", key, command.Deny(call).Out(r.Opts.Out))
+	call := command.Call{Client: c.Client, Server: c.Server, Protocol: c.Protocol, Port: c.Port}
+	r.Report.Notef("%s still allows a call that you denied; to remove it: %s", r.Facts.Words.Policy(key), r.Facts.Deny(call, r.Opts.Out))
 }
 
 // grantsNothing reports whether no active rule allows a service more than its implicit permissions in a direction.

@@ -20,7 +20,7 @@ import (
 
 // Facts is a snapshot of the API's responses.
 type Facts struct {
-	Words directory.Words // for its sentences and commands; see [Facts.UseDisplayNames]
+	Words Words // see [Facts.UseWordsOf]
 
 	Modes    []api.ServiceMode // without the services that are gone
 	Policies []ActivePolicy
@@ -135,9 +135,6 @@ func (f *Facts) directory() *directory.Directory {
 	}
 	return f.services
 }
-
-// UseDisplayNames makes the sentences and commands of a run those for people. Without it they have stored names.
-func (f *Facts) UseDisplayNames() { f.Words = f.directory().Words() }
 
 // LoadPolicies reads only the policies and the modes.
 func (f *Facts) LoadPolicies(ctx context.Context, c Source) (err error) {

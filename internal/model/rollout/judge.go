@@ -12,7 +12,6 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/model/impact"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/policytext"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
-	"github.com/bulkhead-firewall/bulkhead/internal/text/terminal"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -126,14 +125,14 @@ func (r *Run) Admit(ctx context.Context, step *Step, p api.Preview) (plan Plan) 
 	held := r.judge(ctx, step, p)
 	for _, service := range slices.Sorted(maps.Keys(held)) {
 		for _, b := range held[service] {
-			format, args := "%s", []any{b.Text()}
-			for i, c := range b.Commands {
+			format, args := "%s", []any{b.Sentence()}
+			for i, a := range b.Advice {
 				format += []string{"; run: %s", "; or: %s"}[min(i, 1)]
-				args = append(args, terminal.Verbatim(c))
+				args = append(args, Suggestion{Advice: a})
 			}
 			if b.Risk != "" {
 				format += "; to accept the risk: %s"
-				args = append(args, r.Command().Option("--accept", strings.TrimSuffix(b.Risk+":"+r.Facts.Words.Name(service), ":")))
+				args = append(args, r.Accepting(b.Risk, strings.Fields(service)...))
 			}
 			plan.Commands = command.Merge(plan.Commands, b.Commands...)
 			plan.Waitf("", format, args...)

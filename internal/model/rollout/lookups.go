@@ -15,7 +15,6 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/permit"
-	"github.com/bulkhead-firewall/bulkhead/internal/text/terminal"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -36,11 +35,11 @@ func (r *Run) PlanLookups(ctx context.Context, now *Facts, seen api.Lookups) (pl
 			now.noteListsByName(&plan, service)
 			continue
 		}
-		if reason := now.lookupObstacle(r.Opts, row, seen.Missing); reason != "" {
-			if reason == row.Open { // no user can remove this one
+		if reason := now.lookupObstacle(r.Opts, row, seen.Missing); reason.Text != "" {
+			if reason.Text == row.Open { // no user can remove this one
 				plan.Notef("DNS stays open for %s: %s", r.Facts.Words.Name(row.Service), reason)
 			} else {
-				plan.Waitf("", "DNS stays open for %s: %s", r.Facts.Words.Name(row.Service), terminal.Message(reason))
+				plan.Waitf("", "DNS stays open for %s: %s", r.Facts.Words.Name(row.Service), reason)
 			}
 			continue
 		}
@@ -85,27 +84,28 @@ func (r *Run) PlanLookups(ctx context.Context, now *Facts, seen api.Lookups) (pl
 	return plan, nil
 }
 
-// lookupObstacle returns the reason why a service cannot get a list of names now, or "".
-func (f *Facts) lookupObstacle(o *Options, row api.ServiceLookups, missing []api.MissingNode) string {
+// lookupObstacle returns the reason why a service cannot get a list of names now, if there is one.
+func (f *Facts) lookupObstacle(o *Options, row api.ServiceLookups, missing []api.MissingNode) Sentence {
 	enforced := slices.ContainsFunc(f.Modes, func(m api.ServiceMode) bool { return m.Service == row.Service && m.Mode == enforceMode })
 	switch {
 	case !enforced:
-		return "it is not enforced yet; first run protect without --lookups"
+		return Sayf("it is not enforced yet; first run protect without --lookups")
 	case row.Open != "":
-		return row.Open
+		return quoted(row.Open)
 	case row.Problem != "":
-		return row.Problem
+		return quoted(row.Problem)
 	case len(missing) > 0 && !accepts(o.Accept, RiskIncomplete, row.Service):
-		return fmt.Sprintf("the lookups on node %s are unknown: %s; to accept that risk, add --accept %s", missing[0].Node, missing[0].Reason, RiskIncomplete)
+		return Sayf("the lookups on %s %s are unknown: %s; to accept that risk, add --accept %s",
+			f.Words.Node(), missing[0].Node, quoted(missing[0].Reason), RiskIncomplete)
 	case !row.StartSeen:
-		remedy := "only its next run does"
-		if commands := f.Restart(row.Service, o.Kubernetes); len(commands) > 0 {
-			remedy = "only a restart does, such as its next rollout; " + RestartCost + "; to restart it now: " + commands[0]
+		remedy := Sayf("only its next run does")
+		if restart := f.restarting(row.Service, o.Kubernetes).Advice; len(restart) > 0 {
+			remedy = Sayf("only a restart does, such as its next rollout; %s; to restart it now: %s", RestartCost, Suggestion{Advice: restart[0]})
 		}
-		return "its lookups were not seen from its start, and clients cache addresses, so neither waiting nor --accept helps; " +
-			remedy + "; if that does not help, see: bulkhead doctor"
+		return Sayf("its lookups were not seen from its start, and clients cache addresses, so neither waiting nor --accept helps; "+
+			"%s; if that does not help, see: %s", remedy, Inspect("bulkhead doctor"))
 	}
-	return ""
+	return Sentence{}
 }
 
 // ownSelector returns the selector of a service's own policy, or nil. A list that has it selects the same workloads,
@@ -144,7 +144,7 @@ func (f *Facts) noteListsByName(plan *Plan, service identity.Service) {
 	for _, p := range f.selecting(service.String(), func(p ActivePolicy) bool { return permit.IsLookupPolicy(p.parsed) }) {
 		if p.parsed.Spec.PodSelector.MatchLabels[identity.ServiceLabel] != "" {
 			plan.Notef("%s selects %s by its name, so a rename would end the restriction; to prevent that, select %s",
-				p.Key(), f.Words.Service(service), metav1.FormatLabelSelector(own))
+				f.Words.Policy(p.Key()), f.Words.Service(service), metav1.FormatLabelSelector(own))
 		}
 	}
 }

@@ -9,9 +9,9 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/effect"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/wildcard"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/advice"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
-	"github.com/bulkhead-firewall/bulkhead/internal/text/terminal"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -26,7 +26,7 @@ const (
 // it adds that to the plan and returns false. tried means that the list is a shadow already.
 func (r *Run) completeList(plan *Plan, row api.ServiceLookups, names []string, tried bool) (_ []string, complete bool) {
 	waitf := func(format string, args ...any) {
-		plan.Waitf("", "DNS stays open for %s: %s", r.Facts.Words.Name(row.Service), fmt.Sprintf(format, args...))
+		plan.Waitf("", "DNS stays open for %s: %s", r.Facts.Words.Name(row.Service), Sayf(format, args...))
 	}
 
 	// A name whose calls are denied needs no decision: its lookup serves nothing, and it may be an attacker's.
@@ -45,7 +45,7 @@ func (r *Run) completeList(plan *Plan, row api.ServiceLookups, names []string, t
 		plan.raise(q)
 		if q.Open() {
 			waitf("%s To allow all such names: %s; to allow only those seen so far: %s", q.Text,
-				terminal.Verbatim(r.listCommand(row.Service, q.Choices[0].Name)), terminal.Verbatim(r.listCommand(row.Service, listedChoice)))
+				r.listCommand(row.Service, q.Choices[0].Name), r.listCommand(row.Service, listedChoice))
 			return nil, false
 		}
 	}
@@ -75,12 +75,12 @@ func (r *Run) completeList(plan *Plan, row api.ServiceLookups, names []string, t
 
 	const maxListed = 5
 	for _, name := range requested[:min(len(requested), maxListed)] {
-		call := command.AfterLookup(r.Facts.Words.Name(row.Service), name)
-		allow := command.Allow(call).Out(r.Opts.Out).String()
+		call := command.AfterLookup(row.Service, name)
+		allow := r.Facts.Allow(call, r.Opts.Out).unlisted()
 		if call.Protocol == api.ProtocolLookup { // no rule can have it, and only this step edits a shadow
 			allow = r.listCommand(row.Service, strings.TrimPrefix(q.Answer+"+"+name, "+"))
 		}
-		waitf("it also looked up %s; to deny that, add --accept %s:%s; to allow it: %s", name, RiskBreaks, r.Facts.Words.Name(row.Service), terminal.Verbatim(allow))
+		waitf("it also looked up %s; to deny that, add --accept %s:%s; to allow it: %s", name, RiskBreaks, r.Facts.Words.Name(row.Service), allow)
 	}
 	return nil, false
 }
@@ -102,8 +102,9 @@ func (f *Facts) listQuestion(service string, patterns []string) api.Question {
 	return q
 }
 
-func (r *Run) listCommand(service, choice string) string {
-	return command.ListLookups(r.Facts.Words.Name(service), choice).Option("--accept", r.acceptValue()).Out(r.Opts.Out).String()
+func (r *Run) listCommand(service, choice string) Suggestion {
+	c := command.ListLookups(service, choice).Option("--accept", strings.Join(r.Opts.Accept, ",")).Out(r.Opts.Out)
+	return r.Facts.Suggest(advice.Enforce, c, service).unlisted()
 }
 
 // unmatched returns the names that a pattern does not include.

@@ -9,6 +9,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/permit"
 	"github.com/bulkhead-firewall/bulkhead/internal/servicegraph"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/advice"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 	"github.com/bulkhead-firewall/bulkhead/policy"
@@ -62,11 +63,11 @@ func (r *Run) checkMode(ctx context.Context, s *Service) {
 	case m.Source == api.ModeFromLimit && !canCarry(m, mode):
 		s.Block(nil, Blocker{
 			Reason:   "the mode of its namespace overrides that of its policy, until a cluster administrator removes it",
-			Commands: []string{command.NamespaceMode(namespace, api.ModeDefault).String()},
+			Remedies: remedies(r.Facts.Suggest(advice.Enforce, command.NamespaceMode(namespace, api.ModeDefault))),
 		})
 	case r.Opts.Out == "" && !r.Facts.Team && !r.byPolicy(m):
 		if reason := r.managed(ctx, api.ModeLabel{Namespace: namespace, Service: name, Mode: enforceMode}); reason != "" {
-			s.Block(nil, Blocker{Reason: reason, Commands: []string{r.withFiles(namespace)}})
+			s.Block(nil, Blocker{Reason: reason, Remedies: remedies(r.withFiles(namespace))})
 		}
 	}
 }
@@ -84,10 +85,10 @@ func (r *Run) managed(ctx context.Context, label api.ModeLabel) string {
 }
 
 // withFiles returns the command that writes the steps of one namespace to files.
-func (r *Run) withFiles(namespace string) string {
-	other := r.within(command.Protect().In(namespace))
+func (r *Run) withFiles(namespace string) Suggestion {
+	other := r.withinApplication(namespace)
 	other.Opts.Out = "policies"
-	return other.Command().String()
+	return other.Again(other.Command())
 }
 
 func (r *Run) editable(ctx context.Context, key policy.Key) bool {

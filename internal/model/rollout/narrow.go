@@ -75,7 +75,7 @@ func (r *Run) withinFolder(ctx context.Context, plan *Plan, group []*wideness) (
 				own.policies = append(own.policies, x)
 			} else {
 				plan.Waitf(w.ID, "the answer to %s does not narrow %s, which is not in the folder; change it where it is defined, or answer keep",
-					r.Facts.question(w.ID), key)
+					r.Facts.question(w.ID), r.Facts.Words.Policy(key))
 			}
 		}
 		if len(own.policies)+len(own.open) > 0 {
@@ -115,7 +115,7 @@ func (r *Run) addNarrowed(plan *Plan, step *Step, w *wideness, result reworked) 
 		step.settles = append(step.settles, w.ID)
 		for _, x := range w.policies {
 			for _, part := range x.Parts {
-				step.Removes = append(step.Removes, fmt.Sprintf("%s (%s)", part.Text, policy.Key(x.PolicyName)))
+				step.Removes = append(step.Removes, fmt.Sprintf("%s (%s)", part.Text, r.Facts.Words.Policy(policy.Key(x.PolicyName))))
 			}
 		}
 	case r.Opts.Out != "" && len(w.policies) > 0:

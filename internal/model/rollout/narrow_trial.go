@@ -14,7 +14,6 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/policytext"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/reasons"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
-	"github.com/bulkhead-firewall/bulkhead/internal/text/terminal"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -91,7 +90,7 @@ func (r *Run) planNarrowed(ctx context.Context, t *narrowTrial, busy map[string]
 	intent, changed := r.Facts.adoption(t)
 	switch {
 	case slices.ContainsFunc(t.services, func(service string) bool { return !r.Opts.Selects(service) }):
-		plan.Notef("narrower policies are being tried for further services; to continue: %s", r.Facts.Covering(t.services))
+		plan.Notef("narrower policies are being tried for further services; to continue: %s", r.Facts.Protecting(t.services))
 		return plan, nil
 	case t.retracted || t.differsFrom(r.Opts.Answers) || r.admitsRefusedClient(ctx, t):
 		plan.Waitf("", "your answer differs from the one that is being tried for %s; "+
@@ -129,14 +128,15 @@ func (r *Run) planNarrowed(ctx context.Context, t *narrowTrial, busy map[string]
 	}
 
 	step.Adds = results[0].Added
+	words := r.Facts.Words
 	for _, shadow := range t.shadows {
 		before := cmp.Or(r.Facts.active(shadow.Key()), &ActivePolicy{}).YAML
 		removed := without(permissionsIn(before), reasons.Allowed(shadow.parsed))
 		for _, x := range removed {
-			step.Removes = append(step.Removes, fmt.Sprintf("%s (%s)", exposure.Describe(r.Facts.Words, r.Facts.list(shadow.Selects), x), shadow.Key()))
+			step.Removes = append(step.Removes, fmt.Sprintf("%s (%s)", exposure.Describe(words.directory, r.Facts.list(shadow.Selects), x), words.Policy(shadow.Key())))
 		}
 		if shadow.wide && len(removed) > 0 && !shadow.tries().Removes {
-			step.Risks = append(step.Risks, fmt.Sprintf(futureWorkloads, shadow.Key(), r.Facts.Words.Pod()))
+			step.Risks = append(step.Risks, fmt.Sprintf(futureWorkloads, words.Policy(shadow.Key()), words.Pod()))
 		}
 	}
 	err = r.finishNarrowing(ctx, &plan, step, results[0].docs)
@@ -173,7 +173,7 @@ func (f *Facts) adoption(t *narrowTrial) (intent api.Rework, changed string) {
 		case active.parsed == nil && tried.Removes, active.parsed != nil && policytext.SameRules(active.parsed, shadow.parsed):
 			// The owner of the policy has made the change.
 		default:
-			return intent, shadow.Key().String()
+			return intent, f.Words.Policy(shadow.Key())
 		}
 	}
 	return intent, ""
@@ -188,12 +188,12 @@ func (r *Run) finishNarrowing(ctx context.Context, plan *Plan, step *Step, edits
 	}
 	p, err := r.Preview(ctx, step)
 	if api.HasCode(err, api.Conflict) { // a file of the daemon defines one of the policies
-		remedy := "to try the narrower policies as shadows, omit --out"
+		remedy := Sayf("to try the narrower policies as shadows, omit --out")
 		if len(step.Shadows) > 0 {
-			remedy = "check what the shadows would deny, then copy their rules by hand, the added ones first; " +
-				"see: bulkhead policy get -n " + quote.Shell(step.Shadows[0].Namespace) + " -o yaml"
+			remedy = Sayf("check what the shadows would deny, then copy their rules by hand, the added ones first; see: %s",
+				Inspect("bulkhead policy get -n "+quote.Shell(step.Shadows[0].Namespace)+" -o yaml"))
 		}
-		plan.Waitf("", "%v; %s", err, terminal.Message(remedy))
+		plan.Waitf("", "%v; %s", err, remedy)
 		return nil
 	}
 	if err != nil {

@@ -4,12 +4,11 @@ import (
 	"slices"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
-	"github.com/bulkhead-firewall/bulkhead/internal/text/terminal"
 )
 
 // message is what the text of a note or a reason to wait does not say about itself.
 type message struct {
-	text terminal.Text // tells its commands from its prose
+	Sentence
 
 	// A standing note describes a state that every run finds again. It is new when a step enforces one of its services.
 	standing bool
@@ -24,16 +23,16 @@ func (p *Plan) keep(m message) string {
 	if p.messages == nil {
 		p.messages = map[string]message{}
 	}
-	text := m.text.String()
+	text := m.Text
 	m.services = slices.Concat(p.messages[text].services, m.services)
 	p.messages[text] = m
 	return text
 }
 
 // Remark adds standing notes about some services. One about no service is an offer, which no step makes new.
-func (p *Plan) Remark(services []string, notes ...terminal.Text) {
+func (p *Plan) Remark(services []string, notes ...Sentence) {
 	for _, note := range notes {
-		if text := p.keep(message{text: note, standing: true, services: services}); !slices.Contains(p.Notes, text) {
+		if text := p.keep(message{Sentence: note, standing: true, services: services}); !slices.Contains(p.Notes, text) {
 			p.Notes = append(p.Notes, text)
 		}
 	}
@@ -42,57 +41,78 @@ func (p *Plan) Remark(services []string, notes ...terminal.Text) {
 // Remarkf is like [Plan.Notef], for a standing note. See [Plan.Remark].
 func (p *Plan) Remarkf(services []string, format string, args ...any) {
 	p.Notef(format, args...)
-	p.Remark(services, terminal.Textf(format, args...))
+	p.Remark(services, Sayf(format, args...))
 }
 
 // Detailf is like [Plan.Notef], for a note that is shown only on request.
 func (p *Plan) Detailf(format string, args ...any) {
 	p.Notef(format, args...)
-	p.keep(message{text: terminal.Textf(format, args...), detail: true})
+	p.keep(message{Sentence: Sayf(format, args...), detail: true})
 }
 
 // Ignoref notes an argument that has nothing to act on. That is no reason to wait, because a script may pass the same
 // arguments to every project and in every run.
 func (p *Plan) Ignoref(format string, args ...any) {
 	p.Notef(format, args...)
-	p.keep(message{text: terminal.Textf(format, args...), ignored: true})
+	p.keep(message{Sentence: Sayf(format, args...), ignored: true})
 }
 
 // IsIgnored reports whether a note comes from [Plan.Ignoref].
 func (p *Plan) IsIgnored(note string) bool { return p.messages[note].ignored }
 
-// Marked returns a note or a reason to wait for a terminal.
-func (p *Plan) Marked(text string) terminal.Text {
+// Sentence returns a note or a reason to wait with its advice.
+func (p *Plan) Sentence(text string) Sentence {
 	if m, known := p.messages[text]; known {
-		return m.text.Quoting(p.Commands...)
+		return m.Sentence
 	}
-	return terminal.Message(text)
+	return quoted(text)
 }
 
-// Text returns the reason for a terminal.
-func (b Blocker) Text() terminal.Text { return terminal.Textf("%s", b.Reason).Quoting(b.verbatim) }
-
-// RiskText returns a risk of a step for a terminal.
-func (r *Run) RiskText(risk string) terminal.Text {
-	return terminal.Textf("%s", risk).Quoting(r.verbatim...)
+// Sentence returns the reason with the advice that it contains.
+func (b Blocker) Sentence() Sentence {
+	s := b.said
+	s.Text = b.Reason
+	return s
 }
 
-// ShownNotes returns the notes to print, and counts the standing ones that it leaves out. A run has no memory, so what is
-// new follows from its steps. Once neither a step nor a question is left, the standing notes decide what comes next.
-func (r *Run) ShownNotes(details bool) (shown []string, more int) {
+// because returns a blocker whose reason suggests commands or quotes a message.
+func because(s Sentence) Blocker { return Blocker{Reason: s.Text, said: s} }
+
+// risk returns the text of a risk, and keeps the rest for [Run.Risk].
+func (r *Run) risk(s Sentence) string {
+	r.riskSentences[s.Text] = s
+	return s.Text
+}
+
+// Risk returns a risk of a step with its advice.
+func (r *Run) Risk(text string) Sentence {
+	if s, known := r.riskSentences[text]; known {
+		return s
+	}
+	return Sayf("%s", text)
+}
+
+// Note is a note, and how much it matters in a run.
+type Note struct {
+	Sentence
+	Detail   bool `json:"detail,omitempty"`   // it is shown only on request
+	Standing bool `json:"standing,omitempty"` // it is a detail because earlier runs have found the same
+}
+
+// Notes returns the notes of the report. A run has no memory, so what is new follows from its steps. Once neither a step nor
+// a question is left, the standing notes decide what comes next.
+func (r *Run) Notes() (notes []Note) {
 	isSettled := r.Report.Done && !slices.ContainsFunc(r.Report.Questions, api.Question.Open)
-	for _, note := range r.Report.Notes {
-		m := r.Report.messages[note]
-		isNew := slices.ContainsFunc(r.Report.Steps, func(s *Step) bool { return s.Action.completes() && intersect(s.Services, m.services) })
-		switch {
-		case m.ignored || slices.Contains(shown, note) || (m.detail && !details):
-		case m.standing && !isNew && !details && len(r.Opts.Requested) == 0 && !isSettled:
-			more++
-		default:
-			shown = append(shown, note)
+	for i, text := range r.Report.Notes {
+		m := r.Report.messages[text]
+		if m.ignored || slices.Index(r.Report.Notes, text) < i {
+			continue
 		}
+		isNew := slices.ContainsFunc(r.Report.Steps, func(s *Step) bool { return s.Action.completes() && intersect(s.Services, m.services) })
+		isOld := m.standing && !isNew && len(r.Opts.Requested) == 0 && !isSettled
+		notes = append(notes, Note{Sentence: r.Report.Sentence(text), Detail: m.detail || isOld, Standing: isOld})
 	}
-	return shown, more
+	return notes
 }
 
 // Names returns the names of the services of a report.

@@ -3,6 +3,7 @@ package rollout
 import (
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/policytext"
@@ -17,12 +18,12 @@ func (r *Run) Outdated(step *Step, now *Facts) string {
 	for _, d := range step.Change.Docs {
 		written[d.Key] = d.Edit == nil // an edit names its version itself
 	}
-	versions := map[string][2]string{}
+	versions := map[state.PolicyRef][2]string{}
 	for i, facts := range []*Facts{f, now} {
 		for _, p := range facts.Policies {
 			inStep := func(service string) bool { return slices.Contains(step.Services, service) }
 			if written[p.Key()] || (step.Action == Enforce && !p.Shadow() && len(p.Selects) == 1 && inStep(p.Selects[0])) {
-				name := state.PolicyRef{Key: p.Key(), Shadow: p.Shadow()}.String()
+				name := state.PolicyRef{Key: p.Key(), Shadow: p.Shadow()}
 				both := versions[name]
 				both[i] = p.YAML
 				versions[name] = both
@@ -32,15 +33,19 @@ func (r *Run) Outdated(step *Step, now *Facts) string {
 	// A shadow or a mode leaves the active policy as it is, so an earlier step of the run may have edited that.
 	for _, earlier := range r.Report.Steps {
 		for _, d := range earlier.Change.Docs {
-			name := state.PolicyRef{Key: d.Key}.String()
+			name := state.PolicyRef{Key: d.Key}
 			if both, found := versions[name]; found && earlier.Taken() && !earlier.Change.Shadow && (step.Change.Shadow || !written[d.Key]) {
 				versions[name] = [2]string{d.Text, both[1]}
 			}
 		}
 	}
-	for _, name := range slices.Sorted(maps.Keys(versions)) {
+	byName := func(a, b state.PolicyRef) int { return strings.Compare(a.String(), b.String()) }
+	for _, name := range slices.SortedFunc(maps.Keys(versions), byName) {
 		if both := versions[name]; both[0] != both[1] && !policytext.SameVersion(ParseOne(both[0]), ParseOne(both[1])) {
-			return name
+			if name.Shadow {
+				return "the shadow of " + f.Words.Policy(name.Key)
+			}
+			return f.Words.Policy(name.Key)
 		}
 	}
 
@@ -51,7 +56,7 @@ func (r *Run) Outdated(step *Step, now *Facts) string {
 	for _, m := range now.Modes {
 		changed := modes[m.Service] != "" && modes[m.Service] != m.Mode && m.Mode != step.Change.Mode
 		if changed && step.Action != Close && slices.Contains(step.Change.Services, m.Service) {
-			return "the mode of " + m.Service
+			return "the mode of " + f.Words.Name(m.Service)
 		}
 	}
 	return ""

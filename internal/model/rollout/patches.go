@@ -9,7 +9,6 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/proposal"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
-	"github.com/bulkhead-firewall/bulkhead/internal/text/terminal"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -30,9 +29,9 @@ func (p *Plan) addNotes(patch *api.Patch) {
 	p.Commands = command.Merge(p.Commands, patch.Commands...)
 	for _, text := range patch.Notes {
 		if slices.Contains(patch.Pending, text) {
-			p.Waitf("", "%s", quote.Text(text))
+			p.Waitf("", "%s", quoted(text))
 		} else {
-			p.Notef("%s", quote.Text(text))
+			p.Notef("%s", quoted(text))
 		}
 	}
 }
@@ -115,7 +114,7 @@ func (r *Run) additions(ctx context.Context, plan *Plan, s *Service) ([]Document
 		return nil, err
 	}
 	for _, text := range p.Obstacles {
-		plan.Notef("%s", quote.Text(text))
+		plan.Notef("%s", quoted(text))
 	}
 	if len(docs) > 0 {
 		docs[0].Rules = append(patch.Rules(p.Effect, p.Calls...), r.Facts.upstreamRules(s.Name)...)
@@ -127,7 +126,7 @@ func (r *Run) additions(ctx context.Context, plan *Plan, s *Service) ([]Document
 	// The service goes on without the rule.
 	if r.Facts.lacksAccepted(s.Name) {
 		plan.Notef("%s denies a call that you allowed, for which no rule can be generated; "+
-			"write it by hand, or deny the call; see: %s", r.Facts.Words.Name(s.Name), terminal.Verbatim("bulkhead review --all"))
+			"write it by hand, or deny the call; see: %s", r.Facts.Words.Name(s.Name), Inspect("bulkhead review --all"))
 	}
 	s.Next = ""
 	if s.Stage == Alert {

@@ -5,7 +5,6 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
-	"github.com/bulkhead-firewall/bulkhead/internal/text/terminal"
 )
 
 // Plan is what a planner returns.
@@ -39,16 +38,18 @@ func (p *Plan) Add(other Plan) {
 
 // Notef adds a fact that needs no action.
 func (p *Plan) Notef(format string, args ...any) {
-	p.Commands = command.Collect(p.Commands, args...)
-	if text := p.keep(message{text: terminal.Textf(format, args...)}); !slices.Contains(p.Notes, text) {
+	s := Sayf(format, args...)
+	p.Commands = command.Merge(p.Commands, s.commands...)
+	if text := p.keep(message{Sentence: s}); !slices.Contains(p.Notes, text) {
 		p.Notes = append(p.Notes, text)
 	}
 }
 
 // Waitf adds a reason to wait. answer is the ID of the question that it concerns, or empty.
 func (p *Plan) Waitf(answer, format string, args ...any) {
-	p.Commands = command.Collect(p.Commands, args...)
-	if w := (Wait{p.keep(message{text: terminal.Textf(format, args...)}), answer}); !slices.Contains(p.Waits, w) {
+	s := Sayf(format, args...)
+	p.Commands = command.Merge(p.Commands, s.commands...)
+	if w := (Wait{p.keep(message{Sentence: s}), answer}); !slices.Contains(p.Waits, w) {
 		p.Waits = append(p.Waits, w)
 	}
 }
@@ -56,7 +57,7 @@ func (p *Plan) Waitf(answer, format string, args ...any) {
 // Optional returns a plan that the user did not ask for. Its reasons to wait become notes.
 func (p Plan) Optional() Plan {
 	for _, w := range p.Waits {
-		p.Notef("%s", p.Marked(w.Reason))
+		p.Notef("%s", p.Sentence(w.Reason))
 	}
 	p.Waits = nil
 	return p

@@ -3,10 +3,8 @@ package rollout
 import (
 	"context"
 	"slices"
-	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
-	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/reasons"
 )
 
@@ -15,26 +13,6 @@ func (f *Facts) tried(service string) []ActivePolicy {
 	return f.selecting(service, func(p ActivePolicy) bool {
 		return p.Shadow() && !p.wide && len(p.Types) > 0 && p.parsed != nil && p.tries().Group == ""
 	})
-}
-
-// ShortTrial is the time below which a policy has not been tried long enough to see a nightly job.
-const ShortTrial = 24 * time.Hour
-
-// TriedSince returns when the newest of the policies that some steps enforce was applied. It is zero if one of their
-// services has tried none.
-func (f *Facts) TriedSince(steps []*Step) (since time.Time) {
-	for _, step := range steps {
-		for _, service := range step.Services {
-			policies := map[Action][]ActivePolicy{Enforce: f.Own(service), Promote: f.tried(service)}[step.Action]
-			if len(policies) == 0 && step.Action.completes() {
-				return time.Time{}
-			}
-			for _, p := range policies {
-				since = ordered.Later(since, p.Applied)
-			}
-		}
-	}
-	return since
 }
 
 // shadowsOf returns the shadows that have the names of some documents.

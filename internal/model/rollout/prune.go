@@ -12,6 +12,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/permit"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/reasons"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/advice"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/count"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
@@ -22,7 +23,7 @@ import (
 type pruning struct {
 	intent  api.Rework
 	step    Step
-	show    func(end string) string
+	words   Words
 	causes  []string
 	missing []string // the namespaces that its permissions name, and that do not exist
 
@@ -47,7 +48,7 @@ func (r *Run) PlanPruning(ctx context.Context, now *Facts, isMissing func(namesp
 		measured[policy.Key(x.PolicyName)] = x
 	}
 
-	ours, foreign := pruning{show: r.Facts.Words.End}, pruning{show: r.Facts.Words.End}
+	ours, foreign := pruning{words: r.Facts.Words}, pruning{words: r.Facts.Words}
 	for _, p := range now.Policies {
 		if !r.mayPrune(p) {
 			continue
@@ -65,7 +66,7 @@ func (r *Run) PlanPruning(ctx context.Context, now *Facts, isMissing func(namesp
 		case r.Opts.Out == "":
 			foreign.add(now, p, excess, orphaned, r.Opts.Idle)
 		default:
-			plan.Waitf("", "%s is not pruned, because it is not in %s", p.Key(), quote.Text(r.Opts.Out))
+			plan.Waitf("", "%s is not pruned, because it is not in %s", r.Facts.Words.Policy(p.Key()), quote.Text(r.Opts.Out))
 		}
 	}
 
@@ -96,8 +97,8 @@ func (r *Run) Withdrawal(ctx context.Context, p api.Patch) (*Step, error) {
 }
 
 // PruneCommand returns the command that plans the same steps as [Run.PlanPruning].
-func (r *Run) PruneCommand() command.Command {
-	return r.withIdle(r.Opts.Scope.Flag("--prune")).Out(r.Opts.Out)
+func (r *Run) PruneCommand() Suggestion {
+	return r.Facts.Suggest(advice.Enforce, r.withIdle(r.Opts.Scope.Flag("--prune")).Out(r.Opts.Out), r.covered()...)
 }
 
 func (r *Run) withIdle(c command.Command) command.Command {
@@ -127,18 +128,18 @@ func (n *pruning) add(now *Facts, p ActivePolicy, excess api.PolicyExcess, orpha
 			n.step.EndsRefused = true
 			c := part.Refused[0]
 			n.causes = append(n.causes, fmt.Sprintf("%s → %s %s was denied in review, but policy still allows it",
-				n.show(c.Client), n.show(c.Server), portOf(c.Protocol, c.Port)))
+				n.words.End(c.Client), n.words.End(c.Server), portOf(c.Protocol, c.Port)))
 		} else {
 			n.idleSince = ordered.Later(n.idleSince, *part.UnusedSince)
 			why = "unused since " + part.UnusedSince.Local().Format(time.DateTime)
 			n.causes = append(n.causes, "some rules are unused")
 			n.step.Risks = append(n.step.Risks, fmt.Sprintf("a call that is made less often than every %v will be denied", idle))
 		}
-		n.step.Removes = append(n.step.Removes, fmt.Sprintf("%s (%s): %s", part.Text, p.Key(), why))
+		n.step.Removes = append(n.step.Removes, fmt.Sprintf("%s (%s): %s", part.Text, n.words.Policy(p.Key()), why))
 	}
 	for _, x := range orphaned {
 		n.missing = ordered.Union(n.missing, x.Namespaces())
-		if text := fmt.Sprintf("%s of %s with the namespace %s", x.Direction, p.Key(), List(x.Namespaces())); !slices.Contains(n.step.Removes, text) {
+		if text := fmt.Sprintf("%s of %s with the namespace %s", x.Direction, n.words.Policy(p.Key()), List(x.Namespaces())); !slices.Contains(n.step.Removes, text) {
 			n.step.Removes = append(n.step.Removes, text)
 		}
 	}
@@ -175,7 +176,7 @@ func (r *Run) finishPruning(ctx context.Context, plan *Plan, n *pruning) error {
 	for _, d := range results[0].docs {
 		if d.Text == "" {
 			n.causes = append(n.causes, "some policies have no effect")
-			step.Removes = append(step.Removes, d.Key.String()+", which has no effect")
+			step.Removes = append(step.Removes, n.words.Policy(d.Key)+", which has no effect")
 		}
 	}
 	if len(n.missing) > 0 {

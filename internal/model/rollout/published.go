@@ -10,7 +10,6 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/proposal"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/reasons"
-	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -54,7 +53,7 @@ func (r *Run) waitsForNarrowing(q api.Question) (waits bool) {
 			if p != nil && slices.Contains(p.Selects, q.Service) && x.Parts[i].Wide && exceedsAnswer(q, permission) {
 				waits = true
 				r.Report.Waitf(q.ID, "the answer to %s waits until %s is narrowed, which still allows %s",
-					r.Facts.question(q.ID), p.Key(), quote.Text(x.Parts[i].Text))
+					r.Facts.question(q.ID), r.Facts.Words.Policy(p.Key()), quote.Text(x.Parts[i].Text))
 			}
 		}
 	}
@@ -88,30 +87,30 @@ func (r *Run) checkVerdict(ctx context.Context, now *Facts, q api.Question, deny
 			return err
 		}
 
-		call := r.Facts.Call(api.Edge{Client: c.Client, Server: c.Server, Protocol: c.Protocol, Port: c.Port})
-		remedy := command.Allow(call)
+		call := api.Edge{Client: c.Client, Server: c.Server, Protocol: c.Protocol, Port: c.Port}
+		remedy := r.allow(call)
 		if deny {
-			remedy = command.Deny(call)
+			remedy = r.deny(call)
 		}
 		switch {
 		case len(p.Obstacles) > 0:
-			r.Report.Waitf(q.ID, "the answer to %s has no effect yet: %s", r.Facts.question(q.ID), quote.Text(p.Obstacles[0]))
+			r.Report.Waitf(q.ID, "the answer to %s has no effect yet: %s", r.Facts.question(q.ID), quoted(p.Obstacles[0]))
 		case slices.ContainsFunc(p.Effect.Changes, func(x api.PermissionChange) bool { return !x.Temporary }):
 			r.Report.Waitf(q.ID, "the answer to %s has no effect yet, because %s; to change that: %s",
-				r.Facts.question(q.ID), now.opposing(q, deny), remedy.Out(r.Opts.Out))
+				r.Facts.question(q.ID), now.opposing(r.Facts.Words, q, deny), remedy)
 		}
 	}
 	return nil
 }
 
 // opposing names the rules that admit outside clients to the port of a question, or else those that deny them.
-func (f *Facts) opposing(q api.Question, admitting bool) string {
+func (f *Facts) opposing(words Words, q api.Question, admitting bool) string {
 	var rules []string
 	for _, p := range f.selecting(q.Service, func(p ActivePolicy) bool { return p.parsed != nil && !p.Shadow() }) {
 		for i, rule := range p.parsed.Rules(policy.Ingress) {
 			matches := slices.ContainsFunc(reasons.Split(policy.Ingress, rule), func(x reasons.Permission) bool { return admitsOutside(q, x) })
 			if matches && (rule.Action == policy.ActionAllow) == admitting {
-				rules = append(rules, fmt.Sprintf("%s ingress[%d]", p.Key(), i))
+				rules = append(rules, fmt.Sprintf("%s ingress[%d]", words.Policy(p.Key()), i))
 			}
 		}
 	}

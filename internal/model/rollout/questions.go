@@ -8,7 +8,6 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/proposal"
-	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 )
 
 // decide raises the questions that the next steps depend on. A required question without an answer blocks its service.
@@ -44,11 +43,11 @@ func (r *Run) decideService(ctx context.Context, plan *Plan, s *Service) error {
 	}
 	required, err := r.raiseAll(ctx, plan, s.Name)
 	for _, q := range required {
-		b := Blocker{Reason: "it needs an answer to the question " + r.Facts.question(q.ID), Question: q.ID}
+		var answers []Suggestion
 		for _, c := range q.Choices {
-			b.Commands = append(b.Commands, r.AnswerCommand(q, c))
+			answers = append(answers, r.Answering(q, c))
 		}
-		s.Block(nil, b)
+		s.Block(nil, Blocker{Reason: "it needs an answer to the question " + r.Facts.question(q.ID), Question: q.ID, Remedies: remedies(answers...)})
 	}
 	return err
 }
@@ -126,11 +125,6 @@ func (p *Plan) raise(questions ...api.Question) {
 	}
 }
 
-// AnswerCommand returns the command that answers a question.
-func (r *Run) AnswerCommand(q api.Question, c api.Choice) string {
-	return r.Command().Option("--answer", r.Facts.showID(q.ID)+"="+c.Name).String()
-}
-
 // FollowUps returns the questions that the answer "narrow" would raise, so that one command can answer both. They are not
 // in the report, because no step depends on them yet.
 func (r *Run) FollowUps(ctx context.Context) (out []api.Question) {
@@ -151,12 +145,12 @@ func (r *Run) FollowUps(ctx context.Context) (out []api.Question) {
 }
 
 // AnswerAll returns the command that answers some questions, with the word CHOICE for each answer.
-func (r *Run) AnswerAll(questions []api.Question) command.Command {
+func (r *Run) AnswerAll(questions []api.Question) string {
 	c := r.Command()
 	for _, q := range questions {
-		c = c.Option("--answer", r.Facts.showID(q.ID)+"=CHOICE")
+		c = c.Option("--answer", q.ID+"=CHOICE")
 	}
-	return c
+	return r.Facts.Shown(c)
 }
 
 // decidedAgainst reports whether the user has answered that an edge should be denied, so that no step needs to keep it.

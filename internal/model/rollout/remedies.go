@@ -9,6 +9,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/apirow"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/impact"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/advice"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 	"github.com/bulkhead-firewall/bulkhead/policy"
@@ -17,7 +18,7 @@ import (
 // blockerFor returns the reason and the remedies for a consequence that holds back a service of a step.
 func (r *Run) blockerFor(step *Step, service string, c api.Consequence) Blocker {
 	f := r.Facts
-	other, would := f.Words.Name(c.Service), impact.Describe(c, f.Words.End)
+	would := impact.Describe(c, f.Words.End)
 	b := Blocker{Reason: "the change would also " + would}
 
 	switch c.Kind {
@@ -25,36 +26,37 @@ func (r *Run) blockerFor(step *Step, service string, c api.Consequence) Blocker 
 		if step.Action == Narrow {
 			c.Cause = "only the wider rules allow it"
 		}
-		return Blocker{Risk: RiskBreaks, Reason: "the change would " + would + ": " + c.Cause, Commands: r.breakRemedies(step, *c.Call), Edge: *c.Call}
+		return Blocker{Risk: RiskBreaks, Reason: "the change would " + would + ": " + c.Cause, Remedies: r.breakRemedies(step, *c.Call), Edge: *c.Call}
 	case breaksPlanned:
 		b = Blocker{Risk: RiskBreaks, Reason: "the change would " + would + ": " + c.Cause}
 		if r.Opts.Out != "" { // a preview has only the files of its step
 			b.Reason += "; if your files have its rule, apply them first"
 		}
-		b.Commands = []string{r.decision(command.Allow, *c.Call), r.decision(command.Deny, *c.Call)}
+		b.Remedies = remedies(r.allow(*c.Call), r.deny(*c.Call))
 	case breaksLookup:
-		return Blocker{Risk: RiskBreaks, Reason: "the change would " + quote.Text(would), Commands: r.lookupRemedies(step, *c.Call)}
+		return Blocker{Risk: RiskBreaks, Reason: "the change would " + quote.Text(would), Remedies: r.lookupRemedies(step, *c.Call)}
 	case incomplete:
 		return Blocker{Risk: RiskIncomplete, Reason: "the preview is incomplete: " + c.Cause}
 	case liftsDenial:
-		b.Commands = []string{r.decision(command.Allow, *c.Call)}
+		b.Remedies = remedies(r.allow(*c.Call))
 		if step.Action == Promote || step.Action == Narrow { // a denial also covers what the shadows would allow
-			b.Commands = slices.Insert(b.Commands, 0, r.decision(command.Deny, *c.Call))
+			b.Remedies = remedies(r.deny(*c.Call), r.allow(*c.Call))
 		}
 	case keepsOpen:
-		b.Commands = []string{r.decision(command.Deny, *c.Call), r.decision(command.Allow, *c.Call)}
+		b.Remedies = remedies(r.deny(*c.Call), r.allow(*c.Call))
 	case enforces:
 		b.Reason += ", which has no mode of its own; protect it too, or give it one"
-		b.Commands = []string{command.Mode(other, cmp.Or(f.ModeOf(c.Service).Mode, alertMode)).String()}
+		b.Remedies = remedies(f.Suggest(advice.Record, command.Mode(c.Service, cmp.Or(f.ModeOf(c.Service).Mode, alertMode)), c.Service))
 	case endsEnforcement:
 		b.Reason += ", which has no mode of its own; give it one"
-		b.Commands = []string{command.Mode(other, enforceMode).String()}
+		b.Remedies = remedies(f.Suggest(advice.Enforce, command.Mode(c.Service, enforceMode), c.Service))
 	case isolates, restrictsLookups, closesNode:
 		b.Reason = "its policy would also " + would + ", which has its labels; protect that one too"
 		if b.IfGone = f.isStopped(service); b.IfGone {
-			b.Commands = []string{command.ForgetFlows(f.Words.Name(service)).String()}
+			b.Remedies = f.forgetting(service)
 		} else if !r.Opts.Selects(c.Service) {
-			b.Commands = []string{r.within(command.Protect(f.Words.Name(service), other)).Command().String()}
+			both := r.within(command.Protect(service, c.Service), func(name string) bool { return name == service || name == c.Service })
+			b.Remedies = remedies(both.Again(both.Command()))
 		}
 	case endsIsolation, api.ConsequenceOpensLookups, api.ConsequenceOpensNode:
 		b.Reason += ", because it deletes " + c.Cause + "; answer " + narrowChoice + " instead, which keeps that policy"
@@ -62,13 +64,8 @@ func (r *Run) blockerFor(step *Step, service string, c api.Consequence) Blocker 
 	return b
 }
 
-// decision returns the command that allows or denies a call in the way that the run makes its changes.
-func (r *Run) decision(verb func(command.Call) command.Command, e api.Edge) string {
-	return verb(r.Facts.Call(e)).Out(r.Opts.Out).String()
-}
-
 // breakRemedies returns the commands that keep a step from breaking a call.
-func (r *Run) breakRemedies(step *Step, e api.Edge) []string {
+func (r *Run) breakRemedies(step *Step, e api.Edge) Remedies {
 	f := r.Facts
 	e = apirow.ByName(e)
 	for _, known := range slices.Concat(f.Review.Held, f.Review.Alerted, f.Review.Denied) {
@@ -78,31 +75,36 @@ func (r *Run) breakRemedies(step *Step, e api.Edge) []string {
 		}
 	}
 
-	allow, deny := r.decision(command.Allow, e), r.decision(command.Deny, e)
+	allow, deny := r.allow(e), r.deny(e)
 	switch {
 	case step.Action == Revise || step.Action == Prune: // the rule that it removes allows the call, so "allow" adds none
-		return nil
+		return Remedies{}
 	case f.Team: // it cannot record a refusal
-		return []string{allow}
+		return remedies(allow)
 	}
-	return []string{allow, deny}
+	return remedies(allow, deny)
 }
 
 // lookupRemedies returns the commands that decide on a lookup that a step would stop.
-func (r *Run) lookupRemedies(step *Step, e api.Edge) []string {
-	lookup := command.Lookup(r.Facts.Words.Name(e.Client), e.Server)
-	allow := command.Allow(lookup).Out(r.Opts.Out)
+func (r *Run) lookupRemedies(step *Step, e api.Edge) Remedies {
+	f, lookup := r.Facts, command.Lookup(e.Client, e.Server)
 	if step.Action == Enforce || step.Action == Close { // only the mode lets it pass
-		return []string{allow.String(), command.Deny(lookup).Out(r.Opts.Out).String()}
+		return remedies(f.Allow(lookup, r.Opts.Out), f.Deny(lookup, r.Opts.Out))
 	}
-	return []string{allow.Flag("--future").String()} // a rule that the step removes allows it now
+	// A rule that the step removes allows it now.
+	return remedies(f.deciding(advice.Allow, command.Allow(lookup).Out(r.Opts.Out).Flag("--future"), lookup))
 }
 
 // within returns a copy of the run whose commands have another scope.
-func (r *Run) within(scope command.Command) *Run {
+func (r *Run) within(scope command.Command, selects func(service string) bool) *Run {
 	opts, other := *r.Opts, *r
-	opts.Scope, other.Opts = scope, &opts
+	opts.Scope, opts.Selects, other.Opts = scope, selects, &opts
 	return &other
+}
+
+// withinApplication is like within for a namespace or project.
+func (r *Run) withinApplication(name string) *Run {
+	return r.within(command.Protect().In(name), func(service string) bool { return r.Facts.applicationOf(service) == name })
 }
 
 // noteSideEffects adds to each printed denial the other calls that it would stop. An address may have several names, and
@@ -110,7 +112,7 @@ func (r *Run) within(scope command.Command) *Run {
 func (r *Run) noteSideEffects(ctx context.Context) {
 	known := map[string]string{}
 	warning := func(e api.Edge, commands []string) string {
-		deny := r.decision(command.Deny, e)
+		deny := r.deny(e).Stored
 		if _, done := known[deny]; !done && slices.Contains(commands, deny) {
 			known[deny] = r.sideEffects(ctx, apirow.ByName(e))
 		}

@@ -71,16 +71,16 @@ type Service struct {
 
 // Blocker is a reason why a service does not take its next step.
 type Blocker struct {
-	Risk     string   `json:"risk,omitempty"` // one of Risks; empty if it cannot be accepted
-	Reason   string   `json:"reason"`
-	Commands []string `json:"commands,omitempty"` // any one of them clears it
-	Question string   `json:"question,omitempty"` // the ID of the question whose answer clears it
+	Risk     string `json:"risk,omitempty"` // one of Risks; empty if it cannot be accepted
+	Reason   string `json:"reason"`
+	Remedies        // any one of them clears it
+	Question string `json:"question,omitempty"` // the ID of the question whose answer clears it
 
 	Edge   api.Edge `json:"-"` // the edge that the blocker is about, if any
 	IfGone bool     `json:"-"` // its commands are only for a service that will not run again
 
-	state    string // the protection status of an enforced service that it blocks, unless that is open
-	verbatim string // the part of the reason that is a command, or may contain one
+	state string   // the protection status of an enforced service that it blocks, unless that is open
+	said  Sentence // the advice within its reason
 
 	silent bool // the service has no connections
 }
@@ -153,6 +153,7 @@ type Step struct {
 	Patch    string             `json:"patch,omitempty"`    // the change as YAML, if another tool owns one of the policies
 	Effect   api.Effect         `json:"effect,omitzero"`    // on the permissions of active policies
 	Risks    []string           `json:"risks,omitempty"`
+	Tried    *Tried             `json:"tried,omitempty"`  // if it enforces policies that only raised alerts
 	Until    *time.Time         `json:"until,omitempty"`  // the end of a trial
 	Scope    []string           `json:"scope,omitempty"`  // what a trial opens, or what stays open
 	Undo     string             `json:"undo,omitempty"`   // a command; it reverts all steps that have it

@@ -6,12 +6,25 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/restart"
-	"github.com/bulkhead-firewall/bulkhead/internal/text/terminal"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/advice"
 )
 
 // Restart returns the command that restarts a workload of a service.
 func (f *Facts) Restart(service string, kubernetes bool) []string {
 	return f.RestartAll([]string{service}, kubernetes)
+}
+
+// restarting is [Facts.Restart] as the remedy of a blocker.
+func (f *Facts) restarting(service string, kubernetes bool) Remedies {
+	return restarts(service, f.Restart(service, kubernetes))
+}
+
+func restarts(service string, commands []string) Remedies {
+	var list []Suggestion
+	for _, line := range commands {
+		list = append(list, literal(advice.Restart, line, service))
+	}
+	return remedies(list...)
 }
 
 // RestartAll returns the commands that together restart a workload of each of some services. The labels that controllers
@@ -51,7 +64,7 @@ func engineOf(w api.Workload) string {
 }
 
 // LateStarts returns a note if Docker started containers of enforced services without waiting for their rules.
-func (f *Facts) LateStarts(services []*Service) []terminal.Text {
+func (f *Facts) LateStarts(services []*Service) []Sentence {
 	var late []string
 	for _, s := range services {
 		for _, w := range f.Workloads {
@@ -63,8 +76,8 @@ func (f *Facts) LateStarts(services []*Service) []terminal.Text {
 	if len(late) == 0 {
 		return nil
 	}
-	return []terminal.Text{terminal.Textf("the first packets of %s were not filtered, "+
-		"because the last start did not wait for rules; to check the next start: %s", f.list(late), terminal.Verbatim("bulkhead doctor"))}
+	return []Sentence{Sayf("the first packets of %s were not filtered, "+
+		"because the last start did not wait for rules; to check the next start: %s", f.list(late), Inspect("bulkhead doctor"))}
 }
 
 // IsRestart reports whether a restart clears a blocker.

@@ -82,7 +82,7 @@ func (r *Run) answered(ctx context.Context, plan *Plan, s *Service) ([]Document,
 	if len(docs) > 0 {
 		docs[0].Rules = results[0].written(v.generated.reasonsFor(added))
 		for _, x := range removed {
-			docs[0].Removes = append(docs[0].Removes, exposure.Describe(r.Facts.Words, s.Name, x))
+			docs[0].Removes = append(docs[0].Removes, exposure.Describe(r.Facts.Words.directory, r.Facts.Words.Name(s.Name), x))
 		}
 	}
 	return docs, nil

@@ -4,12 +4,14 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/past"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/proposal"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/advice"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
-	"github.com/bulkhead-firewall/bulkhead/internal/text/terminal"
 )
 
 // Options are the arguments of a run.
@@ -17,7 +19,7 @@ type Options struct {
 	Selects    func(service string) bool
 	Namespace  string          // the namespace or project, if the run covers all of it
 	All        bool            // the run covers all namespaces
-	Scope      command.Command // the command that selects the same services
+	Scope      command.Command // the command that selects the same services, by their stored names
 	Kubernetes bool            // policies and modes are objects of the Kubernetes API
 
 	Accept []string      // RISK or RISK:SERVICE
@@ -54,7 +56,8 @@ type Run struct {
 	Report *Report
 
 	Advisor Advisor
-	Owners  Owners // nil if the run may change every object
+	History past.Source // nil if there is none
+	Owners  Owners      // nil if the run may change every object
 
 	Written proposal.Answers // the answers recorded in the files of the output directory
 
@@ -64,12 +67,13 @@ type Run struct {
 	wide      []*wideness                     // the answered questions about excess that can have a step
 	undecided []*wideness                     // the open ones
 	trials    []*narrowTrial
-	verbatim  []string // the parts of the risks of steps that are a command, or may contain one
+
+	riskSentences map[string]Sentence // by their text
 }
 
 // NewRun returns a run without facts.
 func NewRun(o Options, advisor Advisor) *Run {
-	r := &Run{Opts: &o, Advisor: advisor}
+	r := &Run{Opts: &o, Advisor: advisor, riskSentences: map[string]Sentence{}}
 	r.SetAnswers(o.Answers)
 	return r
 }
@@ -96,6 +100,9 @@ func (r *Run) Plan(ctx context.Context) error {
 		}
 		r.Report.Add(plan)
 	}
+	for _, step := range r.Report.Steps {
+		step.Tried = r.measureTrial(ctx, step)
+	}
 	r.noteSideEffects(ctx)
 	return nil
 }
@@ -108,7 +115,7 @@ func (r *Run) Advance(step *Step) {
 	}
 	if step.Action == Narrow && step.State == Recorded {
 		r.Report.Waitf("", "the narrower policies of %s change no verdict, because others allow the same; see: %s",
-			r.Facts.list(step.Services), command.Exposure(r.Facts.Words.Name(step.Services[0])))
+			r.Facts.list(step.Services), r.Facts.Suggest(advice.Inspect, command.Exposure(step.Services[0])))
 	}
 
 	for _, m := range r.Facts.Modes {
@@ -116,7 +123,7 @@ func (r *Run) Advance(step *Step) {
 		if closesIt || step.Action == Narrow && slices.Contains(step.Services, m.Service) {
 			outdated := r.Facts.enforcedNotes(m)
 			r.Report.Notes = slices.DeleteFunc(r.Report.Notes, func(note string) bool {
-				return slices.ContainsFunc(outdated, func(t terminal.Text) bool { return t.String() == note })
+				return slices.ContainsFunc(outdated, func(s Sentence) bool { return s.Text == note })
 			})
 		}
 	}
@@ -171,9 +178,9 @@ func (r *Run) Conclude() (next command.Command, planned bool) {
 
 // Command returns this command with its scope and options.
 func (r *Run) Command() command.Command {
-	c := r.Opts.Scope.Out(r.Opts.Out).Option("--accept", r.acceptValue())
+	c := r.Opts.Scope.Out(r.Opts.Out).Option("--accept", strings.Join(r.Opts.Accept, ","))
 	for _, answer := range r.pendingAnswers().List() {
-		c = c.Option("--answer", r.Facts.showID(answer))
+		c = c.Option("--answer", answer)
 	}
 	for _, action := range r.Opts.Requested {
 		c = c.Flag("--" + string(action))

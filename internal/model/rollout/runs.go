@@ -7,12 +7,11 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/directory"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/count"
-	"github.com/bulkhead-firewall/bulkhead/internal/text/terminal"
 )
 
 // withoutEndedRuns removes the services that are single runs and have ended, and returns a note for each of their jobs.
 // They never get more traffic, so they would wait forever. A service stays if it is named or enforced.
-func (f *Facts) withoutEndedRuns(selected []api.ServiceMode, o *Options) (rest []api.ServiceMode, notes []terminal.Text) {
+func (f *Facts) withoutEndedRuns(selected []api.ServiceMode, o *Options) (rest []api.ServiceMode, notes []Sentence) {
 	if o.Namespace == "" && !o.All {
 		return selected, nil
 	}
@@ -31,7 +30,7 @@ func (f *Facts) withoutEndedRuns(selected []api.ServiceMode, o *Options) (rest [
 
 	const maxListed = 3
 	for _, job := range slices.Sorted(maps.Keys(ended)) {
-		notes = append(notes, terminal.Textf("ended runs of a job get no policy unless you name them: %s; %s",
+		notes = append(notes, Sayf("ended runs of a job get no policy unless you name them: %s; %s",
 			count.List(ended[job], maxListed), directory.RunAdvice(job)))
 	}
 	return rest, notes

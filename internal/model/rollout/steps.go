@@ -130,7 +130,7 @@ func (r *Run) documents(ctx context.Context, plan *Plan) (docs map[string][]Docu
 // in their way, it also returns the intent with which the writer fits them in.
 func (r *Run) firstPolicies(ctx context.Context, s *Service) (docs []Document, intent api.Rework, err error) {
 	if docs, err = r.generate(ctx, s.Name); err == nil && len(docs) == 0 {
-		s.Block(nil, Blocker{Reason: r.Facts.silentReason(), silent: true, Commands: r.closeCommands(s.Name)})
+		s.Block(nil, Blocker{Reason: r.Facts.silentReason(), silent: true, Remedies: remedies(r.closing(s.Name))})
 	}
 	if s.Next == Try {
 		r.fold(ctx, &intent, s.Name)
@@ -257,10 +257,14 @@ func (r *Run) risks(p api.Preview, action Action) []string {
 	if !action.completes() && action != Close {
 		return nil
 	}
-	r.verbatim = slices.Concat(r.verbatim, p.Risks, p.Warnings)
-	out := slices.Clone(p.Risks)
+	var out []string
+	for _, text := range p.Risks {
+		out = append(out, r.risk(quoted(text)))
+	}
 	if r.Facts.Team {
-		out = append(out, p.Warnings...)
+		for _, text := range p.Warnings {
+			out = append(out, r.risk(quoted(text)))
+		}
 		out = append(out, "your role cannot check that the services are ready; "+
 			"a call that was not seen will be denied, so first restart each service and run its jobs")
 	}

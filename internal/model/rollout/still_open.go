@@ -5,9 +5,8 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/exposure"
-	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/advice"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
-	"github.com/bulkhead-firewall/bulkhead/internal/text/terminal"
 )
 
 // NoteOpen names what the enforced policies of a run leave open, in a few words each. It adds notes with the commands
@@ -20,7 +19,8 @@ func (r *Run) NoteOpen() (open []string) {
 		}
 		open = append(open, part)
 		if !r.Facts.Team { // both steps need the daemons
-			r.Report.Detailf(format+"; to restrict that: %s", r.Facts.list(services), r.Opts.Scope.Flag("--"+string(flag)).Out(r.Opts.Out))
+			restrict := r.Facts.Suggest(advice.Protect, r.Opts.Scope.Flag("--"+string(flag)).Out(r.Opts.Out), r.covered()...)
+			r.Report.Detailf(format+"; to restrict that: %s", r.Facts.list(services), restrict)
 		}
 	}
 
@@ -56,7 +56,8 @@ func (r *Run) NoteOpen() (open []string) {
 	isLeftOut := func(m api.ServiceMode) bool { return !r.Opts.Selects(m.Service) && m.Mode != enforceMode }
 	if r.Opts.All && slices.ContainsFunc(r.Facts.Modes, isLeftOut) {
 		open = append(open, systemNamespace)
-		r.Report.Detailf("%s is left out; to protect it: %s", systemNamespace, command.Protect().In(systemNamespace))
+		system := r.withinApplication(systemNamespace)
+		r.Report.Detailf("%s is left out; to protect it: %s", systemNamespace, r.Facts.Suggest(advice.Protect, system.Opts.Scope, system.covered()...))
 	}
 	if r.noteFutureServices() {
 		open = append(open, "services that you add later")
@@ -81,7 +82,7 @@ func (r *Run) onHostNetwork() (names []string) {
 func (r *Run) noteFutureServices() bool {
 	keptOpen := r.keptOpenBy()
 	for _, name := range keptOpen {
-		note := terminal.Textf("%s keeps future services open too; closing the %s does not change that", name, r.Facts.Words.Namespace())
+		note := Sayf("%s keeps future services open too; closing the %s does not change that", name, r.Facts.Words.Namespace())
 		if r.Opts.Close { // it is why the run is not done
 			r.Report.Notef("%s", note)
 		} else {
@@ -103,7 +104,7 @@ func (r *Run) noteFutureServices() bool {
 	case mayBreak || (r.Facts.Team && !r.Facts.CarriesModes()):
 		r.Report.Detailf("future services of %s are open", List(names))
 	default:
-		r.Report.Detailf("future services of %s are open; to restrict them: %s", List(names), r.Command().Flag("--close"))
+		r.Report.Detailf("future services of %s are open; to restrict them: %s", List(names), r.Again(r.Command().Flag("--close")))
 	}
 	return len(names)+len(keptOpen) > 0
 }

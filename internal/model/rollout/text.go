@@ -2,12 +2,10 @@ package rollout
 
 import (
 	"fmt"
-	"strings"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/apirow"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/proposal"
-	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/count"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 	"github.com/bulkhead-firewall/bulkhead/policy"
@@ -34,22 +32,10 @@ func (f *Facts) edgeText(e api.Edge) string {
 	return EdgeText(e)
 }
 
-// Call is [apirow.CallOf] with display names.
-func (f *Facts) Call(e api.Edge) command.Call { return apirow.CallOf(e).Shown(f.Words.Name) }
-
 func (f *Facts) showID(value string) string { return proposal.ShownID(value, f.Words.Name) }
 
 // question names a question in a sentence.
 func (f *Facts) question(id string) string { return quote.Text(f.showID(id)) }
-
-// acceptValue returns the value of --accept that repeats the accepted risks.
-func (r *Run) acceptValue() string {
-	values := make([]string, len(r.Opts.Accept))
-	for i, value := range r.Opts.Accept {
-		values[i] = r.Facts.showID(value)
-	}
-	return strings.Join(values, ",")
-}
 
 func (f *Facts) describe(e api.HeldEdge) string {
 	return f.edgeText(e.Edge) + " needs a decision: " + e.Reason

@@ -34,7 +34,7 @@ func (r *Run) TrialStep(until time.Time) (*Step, error) {
 		if job, differs := t.AsJob(); differs && !known {
 			policies = append(policies, job.Policies()...)
 			step.Scope = append(step.Scope,
-				fmt.Sprintf("a Job named %s is covered too; its service is %s", job.Job, quote.Text(job.Service.String())))
+				fmt.Sprintf("a Job named %s is covered too; its service is %s", job.Job, quote.Text(r.Facts.Words.Service(job.Service))))
 		}
 
 		for _, p := range policies {
@@ -83,7 +83,7 @@ func (f *Facts) trialScope(t trial.Trial, services []string) []string {
 	}
 	for _, p := range f.Policies {
 		if parsed := ParseOne(p.YAML); parsed != nil && !p.Shadow() && t.Overrides(parsed) {
-			out = append(out, fmt.Sprintf("the Deny rules of %s do not apply to them, because every policy overrides its tier", p.Key()))
+			out = append(out, fmt.Sprintf("the Deny rules of %s do not apply to them, because every policy overrides its tier", f.Words.Policy(p.Key())))
 		}
 	}
 	var known []string

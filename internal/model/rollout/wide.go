@@ -9,7 +9,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/directory"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/exposure"
 	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
-	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/advice"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -48,7 +48,7 @@ func (r *Run) findWide(plan *Plan) (out []*wideness) {
 			w.services = slices.Concat(w.services, r.waitingJobs(p))
 			out = append(out, w)
 		default:
-			plan.Remarkf(p.Selects, "%s keeps several services open; to narrow it: %s", p.Key(), r.Facts.Covering(p.Selects))
+			plan.Remarkf(p.Selects, "%s keeps several services open; to narrow it: %s", r.Facts.Words.Policy(p.Key()), r.Facts.Protecting(p.Selects))
 		}
 	}
 
@@ -227,15 +227,16 @@ func (r *Run) keptOpenBy() (names []string) {
 		p := r.Facts.active(policy.Key(x.PolicyName))
 		isWide := slices.ContainsFunc(x.Parts, func(part api.ExcessPart) bool { return part.Wide })
 		if isWide && p != nil && p.wide && p.Namespace != "" && slices.ContainsFunc(p.Selects, r.Opts.Selects) {
-			names = append(names, p.Key().String())
+			names = append(names, r.Facts.Words.Policy(p.Key()))
 		}
 	}
 	return names
 }
 
 // narrowCommand returns the command that narrows the policies of a service, and isolates its open directions.
-func (r *Run) narrowCommand(service string) command.Command {
-	return r.Opts.Scope.Option("--answer", r.Facts.showID(exposure.ServiceQuestion(service))+"="+narrowChoice).Out(r.Opts.Out)
+func (r *Run) narrowCommand(service string) Suggestion {
+	c := r.Opts.Scope.Option("--answer", exposure.ServiceQuestion(service)+"="+narrowChoice).Out(r.Opts.Out)
+	return r.Facts.Suggest(advice.Protect, c, r.covered()...)
 }
 
 // isNarrowed reports whether the user has chosen in this run to narrow a policy of a service.

@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
-	"github.com/bulkhead-firewall/bulkhead/internal/directory"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/exposure"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/policytext"
 	"github.com/bulkhead-firewall/bulkhead/policy"
@@ -45,10 +44,10 @@ func (r *Run) wideChoices() []api.Choice {
 	}
 }
 
-func (w *wideness) askAboutService(service string, words directory.Words, choices []api.Choice) {
+func (w *wideness) askAboutService(service string, words Words, choices []api.Choice) {
 	var text string
 	for _, x := range w.policies {
-		text += fmt.Sprintf("%s allows more than the calls that were seen: %s. ", policy.Key(x.PolicyName), partsText(x))
+		text += fmt.Sprintf("%s allows more than the calls that were seen: %s. ", words.Policy(policy.Key(x.PolicyName)), partsText(x))
 	}
 	for _, d := range w.open {
 		text += OpenText(d.String(), []string{words.Name(service)}) + " "
@@ -66,7 +65,8 @@ func (f *Facts) sharedWideness(p *ActivePolicy, x api.PolicyExcess, choices []ap
 	w.Question = api.Question{
 		ID:      exposure.PolicyQuestion(p.Key()),
 		Service: p.Selects[0],
-		Text:    fmt.Sprintf("%s allows more than the calls that were seen, and keeps %s open. Narrow it? It allows: %s.", p.Key(), f.list(p.Selects), partsText(x)),
+		Text: fmt.Sprintf("%s allows more than the calls that were seen, and keeps %s open. Narrow it? It allows: %s.",
+			f.Words.Policy(p.Key()), f.list(p.Selects), partsText(x)),
 		Choices: choices,
 	}
 	if len(x.Parts) == len(policytext.Parts(slices.Concat(p.parsed.Spec.Ingress, p.parsed.Spec.Egress)...)) {
@@ -99,12 +99,13 @@ func (r *Run) describeWide(ctx context.Context, w *wideness, busy map[string]boo
 
 	for _, x := range w.policies {
 		key := policy.Key(x.PolicyName)
-		q.Policies = append(q.Policies, fmt.Sprintf("%s allows: %s.", key, partsText(x)))
+		name := r.Facts.Words.Policy(key)
+		q.Policies = append(q.Policies, fmt.Sprintf("%s allows: %s.", name, partsText(x)))
 		if r.Opts.Out == "" && !r.editable(ctx, key) {
-			q.Risks = append(q.Risks, fmt.Sprintf(onlyPatches, key))
+			q.Risks = append(q.Risks, fmt.Sprintf(onlyPatches, name))
 		}
 		if r.Facts.active(key).wide {
-			q.Risks = append(q.Risks, "once narrowed, "+fmt.Sprintf(futureWorkloads, key, r.Facts.Words.Pod()))
+			q.Risks = append(q.Risks, "once narrowed, "+fmt.Sprintf(futureWorkloads, name, r.Facts.Words.Pod()))
 		}
 	}
 

@@ -1,0 +1,107 @@
+package rollout
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/past"
+	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
+)
+
+// ShortTrial is the time below which a policy has not been tried long enough to see a nightly job.
+const ShortTrial = 24 * time.Hour
+
+// Tried is how long the policies of a step have only raised alerts, for the service that was observed least.
+type Tried struct {
+	Recorded        bool  `json:"recorded"`                // otherwise the times are unknown
+	ObservedSeconds int64 `json:"observedSeconds"`         // in which a missing call would have raised an alert
+	MissedSeconds   int64 `json:"missedSeconds,omitempty"` // in the gaps of the history, as while a daemon was down
+	Short           bool  `json:"short,omitempty"`         // a nightly job may not have been seen
+}
+
+// Least combines two trials, either of which may be nil.
+func (t *Tried) Least(other *Tried) *Tried {
+	switch {
+	case t == nil:
+		return other
+	case other == nil:
+		return t
+	}
+	return &Tried{
+		Recorded:        t.Recorded && other.Recorded,
+		ObservedSeconds: min(t.ObservedSeconds, other.ObservedSeconds),
+		MissedSeconds:   max(t.MissedSeconds, other.MissedSeconds),
+		Short:           t.Short || other.Short,
+	}
+}
+
+// measureTrial returns how long the policies that a step enforces were observed, or nil if it enforces none that was tried.
+func (r *Run) measureTrial(ctx context.Context, step *Step) *Tried {
+	since := r.Facts.triedSince(step)
+	if len(since) == 0 || r.Facts.Team {
+		return nil
+	}
+
+	// A job runs only briefly, and no call can be missing between its runs. Beside other services, those decide.
+	lasting := maps.Clone(since)
+	maps.DeleteFunc(lasting, func(service string, _ time.Time) bool { return !r.Facts.runsAllTheTime(service) })
+	if len(lasting) > 0 {
+		since = lasting
+	}
+
+	var least *Tried
+	observations := r.observe(ctx, since)
+	for service := range since {
+		o, recorded := observations[service]
+		least = least.Least(&Tried{
+			Recorded:        recorded,
+			ObservedSeconds: int64(o.Observed.Seconds()),
+			MissedSeconds:   int64(o.Missed.Seconds()),
+			Short:           o.Observed < ShortTrial,
+		})
+	}
+	return least
+}
+
+// observe reads the history of some services. It omits those whose history is unknown, as with an older daemon.
+func (r *Run) observe(ctx context.Context, since map[string]time.Time) map[string]past.Observation {
+	if r.History == nil {
+		return nil
+	}
+	namespace := ""
+	if r.Opts.Kubernetes { // elsewhere, it may be a project
+		namespace = r.Opts.Namespace
+	}
+	observations, _ := past.Observe(ctx, r.History, namespace, since) // the plan then says that the time is unknown
+	return observations
+}
+
+// triedSince returns for each service of a step when the newest policy that the step enforces was applied. It is empty if
+// one of them has tried none.
+func (f *Facts) triedSince(step *Step) map[string]time.Time {
+	since := map[string]time.Time{}
+	for _, service := range step.Services {
+		var policies []ActivePolicy
+		switch {
+		case step.Action == Enforce:
+			policies = f.Own(service)
+		case step.Action == Promote || step.Action == Narrow:
+			policies = f.selecting(service, func(p ActivePolicy) bool { return p.Shadow() && slices.Contains(step.Shadows, p.storedName()) })
+		}
+		if len(policies) == 0 {
+			return nil
+		}
+		for _, p := range policies {
+			since[service] = ordered.Later(since[service], p.Applied)
+		}
+	}
+	return since
+}
+
+// runsAllTheTime reports whether a service has a workload that is no job.
+func (f *Facts) runsAllTheTime(service string) bool {
+	return slices.ContainsFunc(f.Workloads, func(w api.Workload) bool { return w.Service == service && w.Labels["job-name"] == "" })
+}
