@@ -124,6 +124,7 @@ type Summary struct {
 	Notes     []rollout.Note     `json:"notes,omitempty"`
 	MoreNotes int                `json:"moreNotes,omitempty"` // the number of standing ones
 	Waits     []rollout.Sentence `json:"waits,omitempty"`
+	Advice    []advice.Advice    `json:"advice,omitempty"` // of the daemon's messages among the notes and reasons to wait
 
 	NothingToDo bool             `json:"nothingToDo,omitempty"` // an optional step has found no policy to change
 	Open        []string         `json:"open,omitempty"`        // what the enforced policies do not restrict

@@ -82,7 +82,7 @@ func (r *Run) NoteExposure(ctx context.Context) {
 func (r *Run) noteRefused(ctx context.Context, key policy.Key, c api.Connection) {
 	p, err := r.Advisor.Patch(ctx, api.PatchRequest{Deny: true, Calls: []api.Call{{Connection: c}}}, r.Opts.Out)
 	if err == nil && len(p.Obstacles) > 0 {
-		r.Report.Commands = command.Merge(r.Report.Commands, p.Commands...)
+		r.Report.quoteCommands(&p)
 		r.Report.Notef("you denied a call, but %s", terminal.Message(p.Obstacles[0]))
 		return
 	}

@@ -7,7 +7,6 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/patch"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/proposal"
-	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -26,7 +25,7 @@ func editedAll(edits []api.PolicyText) (docs []Document) {
 
 // addNotes adds the notes of a patch. One about a decision without effect is a reason to wait.
 func (p *Plan) addNotes(patch *api.Patch) {
-	p.Commands = command.Merge(p.Commands, patch.Commands...)
+	p.quoteCommands(patch)
 	for _, text := range patch.Notes {
 		if slices.Contains(patch.Pending, text) {
 			p.Waitf("", "%s", quoted(text))

@@ -15,6 +15,8 @@ type Plan struct {
 	Notes     []string       `json:"notes,omitempty"`
 	Commands  []string       `json:"commands,omitempty"` // that the waits and notes suggest
 
+	Quoted []string `json:"-"` // those of Commands that the daemon has suggested
+
 	messages map[string]message // by the text of a note or a wait
 }
 
@@ -34,6 +36,13 @@ func (p *Plan) Add(other Plan) {
 		p.keep(m)
 	}
 	p.Commands = command.Merge(p.Commands, other.Commands...)
+	p.Quoted = command.Merge(p.Quoted, other.Quoted...)
+}
+
+// quoteCommands adds the commands that the messages of a patch suggest.
+func (p *Plan) quoteCommands(patch *api.Patch) {
+	p.Commands = command.Merge(p.Commands, patch.Commands...)
+	p.Quoted = command.Merge(p.Quoted, patch.Commands...)
 }
 
 // Notef adds a fact that needs no action.

@@ -212,7 +212,8 @@ func (r *Run) planKeep(ctx context.Context, list []*wideness) (plan Plan, err er
 	}
 	if docs := results[0].docs; len(docs) > 0 {
 		step.SetChange(Change{Docs: docs})
-		return Plan{Steps: []*Step{step}, Notes: plan.Notes, Commands: plan.Commands, messages: plan.messages}, nil
+		plan.Steps, plan.Waits = []*Step{step}, nil
+		return plan, nil
 	}
 	for _, w := range list {
 		reason := cmp.Or(results[0].Obstacle, "the files that have it are not applied yet")
