@@ -7,8 +7,8 @@ import (
 	"slices"
 
 	"github.com/bulkhead-firewall/bulkhead/internal/model/rollout"
-	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
-	"github.com/bulkhead-firewall/bulkhead/internal/text/terminal"
+	"github.com/bulkhead-firewall/bulkhead/internal/rules/proposal"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/advice"
 )
 
 // takeOnly is a run that consists of the optional steps that the flags request.
@@ -18,7 +18,7 @@ func (r *run) takeOnly(ctx context.Context) error {
 	}
 	for _, id := range slices.Sorted(maps.Keys(r.Opts.Answers)) {
 		if !r.IsForLookups(id) {
-			r.Report.Ignoref("the answer to %s has no effect with --%s; give it in a run of its own", quote.Text(id), r.Opts.Requested[0])
+			r.Report.Ignoref("the answer to %s has no effect with --%s; give it in a run of its own", proposal.ShownID(id, r.Facts.Words.Name), r.Opts.Requested[0])
 			delete(r.Opts.Answers, id)
 		}
 	}
@@ -26,10 +26,10 @@ func (r *run) takeOnly(ctx context.Context) error {
 	routes := r.Opts.Requested[0] == rollout.Routes
 	r.changed = !routes // which need no measurement
 	err := r.takeRequested(ctx)
-	if err == nil && routes && r.Opts.Out == "" && len(r.Report.Steps) == 0 && r.Opts.Yes {
+	if err == nil && routes && r.Opts.Out == "" && len(r.Report.Steps) == 0 && r.flags.Yes {
 		err = r.acceptRoutes(ctx)
 	}
-	r.Conclude()
+	r.conclude()
 	return err
 }
 
@@ -74,11 +74,27 @@ func (r *run) planOptional(ctx context.Context, action rollout.Action) (plan rol
 		plan, err = r.PlanCloseNode(ctx, &now)
 		return plan, "", err
 	}
-	seen, err := r.env.RawClient().Lookups(ctx)
-	if err == nil {
-		plan, err = r.PlanLookups(ctx, &now, seen)
-	}
+	plan, err = r.planLookups(ctx, &now)
 	return plan, "", err
+}
+
+// planLookups plans the lists of names, with the answers of a terminal.
+func (r *run) planLookups(ctx context.Context, now *rollout.Facts) (rollout.Plan, error) {
+	seen, err := r.env.RawClient().Lookups(ctx)
+	if err != nil {
+		return rollout.Plan{}, err
+	}
+	for {
+		plan, err := r.PlanLookups(ctx, now, seen)
+		if err != nil {
+			return plan, err
+		}
+		typed := r.askQuestions(plan.Questions)
+		if len(typed) == 0 {
+			return plan, nil
+		}
+		maps.Copy(r.Opts.Answers, typed)
+	}
 }
 
 // noteOutdated notes the routes that lack rules and the rules that nothing needs, with the commands that correct them.
@@ -99,11 +115,13 @@ func (r *run) noteOutdated(ctx context.Context) error {
 		switch {
 		case len(steps) == 0:
 		case action == rollout.Routes:
-			r.Report.Notef(note, summary, r.Opts.Scope.Flag("--routes").Out(r.Opts.Out))
+			allow := r.Facts.Suggest(advice.Allow, r.Opts.Scope.Flag("--routes").Out(r.Opts.Out))
+			allow.Calls = r.deniedRoutes
+			r.Report.Notef(note, summary, allow)
 		case slices.ContainsFunc(steps, func(s *rollout.Step) bool { return s.EndsRefused }):
 			r.Report.Notef(note, summary, r.PruneCommand())
 		default:
-			r.Report.Remark(nil, terminal.Textf(note, summary, r.PruneCommand()))
+			r.Report.Remark(nil, rollout.Sayf(note, summary, r.PruneCommand()))
 		}
 	}
 	return nil

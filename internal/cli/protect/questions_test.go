@@ -73,7 +73,7 @@ func TestLargePlanHidesOnlyObservedCalls(t *testing.T) {
 	}
 	s := newShop(t, calls...)
 	const answer = "--answer " + published + "=outside"
-	s.protect("", answer, "outside  shop/db TCP/5432", "124 rules for calls that were seen", "!job-ab")
+	s.protect("", answer, "\noutside  ", "Rules for calls that were seen: 124 more", "!job-ab")
 	s.protect("", answer+" --details", "closed: ingress of shop/job-ab (watched", "observed: shop/job-ab → shop/db TCP/5432")
 	s.protect("d\nn\n", answer, "observed: shop/job-ab → shop/db TCP/5432", "!Done.")
 }
@@ -166,15 +166,6 @@ func TestNarrow(t *testing.T) {
 	s.expect(true, apiCall, call{"192.0.2.5", "shop/db", 22}, call{"192.0.2.9", "shop/db", 9187})
 	s.expect(false, strangerCall, firstVisitor, call{"staging/api", "shop/db", 9187})
 	s.protect("", "--yes", "!To answer", "!Plan: ", finished)
-}
-
-func TestTerminalListsRemovedRulesOnRequest(t *testing.T) {
-	const removed = "removes: every pod → shop/db TCP/9187"
-	s := newWideShop(t)
-	s.protect("narrow\nnobody\ny\n", "", "Done.")
-	s.protect("n\n", "", "This narrows ", "!"+removed, "Nothing was changed.")
-	s.protect("d\ny\n", "", removed, "Done.")
-	s.expect(false, strangerCall)
 }
 
 func TestKeep(t *testing.T) {

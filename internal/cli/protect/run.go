@@ -1,7 +1,8 @@
 // Package protect implements "bulkhead protect", which takes services from learning to enforcement.
 //
-// Package rollout plans the steps. This package makes the requests, asks the user (ask.go, questions.go), prints (print.go),
-// and takes the steps, by applying them (take.go) or by writing them to files (files.go).
+// Package rollout plans the steps. This package makes the requests, asks the user (ask.go, questions.go), and takes the
+// steps, by applying them (take.go) or by writing them to files (files.go). It describes all that in a [Result] (change.go,
+// summary.go), which is the only input of the printers (print.go, print_change.go).
 package protect
 
 import (
@@ -9,6 +10,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -16,45 +18,61 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/rollout"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/proposal"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/advice"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 )
+
+// Options are the arguments of [Run].
+type Options struct {
+	rollout.Options
+	Yes     bool // take the steps without confirmation
+	DryRun  bool // only print the plan
+	Details bool // also ask the questions that have a default
+}
 
 // run is the state of one call of [Run].
 type run struct {
 	*rollout.Run
+	flags    Options // as given; the plans have their own copy
 	env      *cli.Env
 	client   *api.Client
-	terminal *bufio.Reader   // reads the user's replies; nil if the user cannot be asked
-	changed  bool            // a step was applied after the last measurement
-	taken    []*rollout.Step // in the order in which they were applied
-
-	allowed []api.Connection // at the prompts of this run
+	terminal *bufio.Reader // reads the user's replies; nil if the user cannot be asked
+	changed  bool          // a step was applied after the last measurement
 
 	staleFolder bool // applying the output directory would revert changes of the active policies
 
-	followUps   []api.Question // printed with the open questions
-	explained   []api.Choice   // so far
-	noted       []string       // the notes that were printed
-	lastChoices string         // those of the latest question
-	offeredEach bool           // the answer each was explained for ports
-	open        []string       // see [rollout.Run.NoteOpen]
-	printed     bool           // the current paragraph has text
+	// These become parts of the result.
+	changes      []*Change
+	accepted     []api.Connection // the calls of routes that were accepted in review
+	deniedRoutes []advice.Call    // that the step for routes would allow
+	followUps    []api.Question
+	open         []string // see [rollout.Run.NoteOpen]
+	noted        []string // the notes that changes have
+	activations  []string // the notes on how to apply files, which follow all changes
+	next         rollout.Suggestion
+
+	// These keep the questions from repeating themselves.
+	asked       []string     // their IDs
+	explained   []api.Choice // so far
+	lastChoices string       // those of the latest question
+	offeredEach bool         // the answer each was explained for ports
+	prompted    bool         // the screen ends with a prompt or its explanation
 }
 
 // Run takes the next steps of the selected services. It prints the report and returns it. A run
 // that stops midway does so too, with its error.
-func Run(ctx context.Context, env *cli.Env, o rollout.Options) (*rollout.Report, error) {
-	r := &run{env: env, client: env.Client()}
-	r.Run = rollout.NewRun(o, advisor{env})
+func Run(ctx context.Context, env *cli.Env, o Options) (*rollout.Report, error) {
+	r := &run{flags: o, env: env, client: env.Client()}
+	r.Run = rollout.NewRun(o.Options, advisor{env})
+	r.History = env.RawClient().Records
 	if err := r.openFolder(ctx); err != nil {
 		return nil, err
 	}
 	if env.Interactive && !o.Yes && !o.DryRun && r.env.PrintsText() {
 		r.terminal = bufio.NewReader(env.In)
-		r.Ask, r.AskNarrow, r.Opts.Attended = r.askQuestions, r.askNarrow, true
 	}
 
-	do, conclusion := r.takeAll, r.printConclusion
+	do := r.takeAll
 	if o.Trial > 0 {
 		do = r.startTrial
 	} else if len(o.Requested) > 0 && !o.Close {
@@ -67,20 +85,17 @@ func Run(ctx context.Context, env *cli.Env, o rollout.Options) (*rollout.Report,
 		}
 		r.Report.Done = false
 		r.Report.Error = err.Error()
-		conclusion = r.printStopped
 	}
 	r.warnOfIgnored()
-	if !env.PrintsText() { // the printer adapts those in text
-		r.adaptCommands()
-	}
-	return r.Report, cmp.Or(err, env.Print(r.Report, conclusion))
+	r.endPrompts()
+	return r.Report, cmp.Or(err, cli.Render(env, r.result(), printSummary)) // text has had the changes already
 }
 
 // warnOfIgnored names the arguments that had nothing to act on.
 func (r *run) warnOfIgnored() {
 	for _, value := range r.Opts.Accept {
 		if _, service, named := strings.Cut(value, ":"); named && !r.Opts.Selects(service) {
-			r.env.Warn("--accept %s has no effect: that service is not part of this run", proposal.ShownID(value, r.env.ShowService))
+			r.env.Warn("--accept %s has no effect: that service is not part of this run", proposal.ShownID(value, r.Facts.Words.Name))
 		}
 	}
 	for _, note := range r.Report.Notes {
@@ -92,14 +107,10 @@ func (r *run) warnOfIgnored() {
 
 // takeAll is a run that takes the next step of every service, and then the optional ones that the flags request.
 func (r *run) takeAll(ctx context.Context) error {
-	decided, err := r.review(ctx)
-	if err != nil {
+	if err := r.review(ctx); err != nil {
 		return err
 	}
 	taken, err := r.withdrawRefused(ctx)
-	if err == nil && decided && r.Opts.Out == "" {
-		err = r.takeUpdates(ctx, &taken)
-	}
 	if err == nil {
 		err = r.takeNext(ctx)
 	}
@@ -122,7 +133,7 @@ func (r *run) takeAll(ctx context.Context) error {
 	if err := r.checkAnswers(ctx); err != nil {
 		return err
 	}
-	r.Conclude()
+	r.conclude()
 	return nil
 }
 
@@ -138,40 +149,55 @@ func (r *run) checkAnswers(ctx context.Context) error {
 	return r.CheckPublishedPorts(ctx, &now)
 }
 
-// review assesses the services, and asks for the decisions that they need. It reports whether the user made one.
-func (r *run) review(ctx context.Context) (decided bool, err error) {
-	if err := r.refresh(ctx); err != nil {
-		return false, err
+// conclude sets whether the run is done, and the command that continues.
+func (r *run) conclude() {
+	next, planned := r.Conclude()
+	if planned && r.terminal == nil {
+		next = next.Yes()
 	}
-	if decided, err = r.askReviews(ctx); err != nil || !decided {
-		return false, err
-	}
-	return true, r.refresh(ctx)
+	r.setNext(r.Again(next))
 }
 
-// takeUpdates writes the calls that the user has just allowed ahead of the other steps, so that their services can be
-// narrowed in the same run. It adds that step to taken.
-func (r *run) takeUpdates(ctx context.Context, taken *rollout.Plan) error {
-	if first, err := r.PlanUpdates(ctx); err != nil || !first {
+func (r *run) setNext(s rollout.Suggestion) { r.next, r.Report.Next = s, s.Stored }
+
+// review reads the facts, and asks for the decisions that the services need.
+func (r *run) review(ctx context.Context) error {
+	if err := r.refresh(ctx); err != nil {
 		return err
 	}
-	err := r.take(ctx, r.Report.Steps)
-	taken.Steps = append(taken.Steps, slices.DeleteFunc(r.Report.Steps, func(s *rollout.Step) bool { return !s.Taken() })...)
-	if r.Report = rollout.NewReport(); err != nil {
+	if decided, err := r.askReviews(ctx); err != nil || !decided {
 		return err
 	}
 	return r.refresh(ctx)
 }
 
-// takeNext plans the steps of the assessed services, and takes them.
+// plan plans the next steps. A terminal adds only what flags could give, and plans again, so its steps are those of a script.
+func (r *run) plan(ctx context.Context) error {
+	if r.terminal != nil {
+		r.Opts.AcceptOnce = r.risksOfConfirmation()
+	}
+	answers := maps.Clone(r.Opts.Answers)
+	for {
+		r.assess()
+		if err := r.Plan(ctx); err != nil {
+			return err
+		}
+		typed := r.askQuestions(r.Report.Questions)
+		if len(typed) == 0 {
+			return nil
+		}
+		maps.Copy(answers, typed)
+		r.SetAnswers(answers)
+	}
+}
+
+// takeNext plans the steps of the services, and takes them.
 func (r *run) takeNext(ctx context.Context) error {
-	if err := r.Plan(ctx); err != nil {
+	if err := r.plan(ctx); err != nil {
 		return err
 	}
 	r.planRestarts(ctx)
-	if r.env.PrintsText() && r.terminal == nil {
-		r.followUps = r.FollowUps(ctx)
-	}
+	r.followUps = r.FollowUps(ctx)
 
 	if err := r.take(ctx, r.Report.Steps); err != nil {
 		return err
@@ -192,23 +218,30 @@ func (r *run) load(ctx context.Context, assess bool) (err error) {
 	if r.Facts, err = rollout.Load(ctx, r.client); err != nil {
 		return err
 	}
-	if r.env.PrintsText() {
-		r.Facts.UseDisplayNames()
-	}
+	r.Facts.UseWordsOf(r.env.Platform())
 	if r.Facts.Emergency && assess {
 		return errEmergency
 	}
 	if r.Facts.Emergency { // a run that only edits policies takes its step
 		r.env.Warn("the emergency switch is on, so no policy is enforced until you run: bulkhead mode --lift")
 	}
-	if r.Report = rollout.NewReport(); assess {
+	if assess {
 		r.Facts.FindUnseen(readSmall)
-		r.Report = rollout.Assess(r.Facts, r.Opts)
+		r.assess()
+	} else {
+		r.begin(rollout.NewReport())
 	}
+	return nil
+}
+
+// assess starts a new report with the state of the services.
+func (r *run) assess() { r.begin(rollout.Assess(r.Facts, r.Opts)) }
+
+func (r *run) begin(report *rollout.Report) {
+	r.Report = report
 	if r.staleFolder {
 		r.Report.Waitf("", "%s lacks parts of the active policies", quote.Text(r.Opts.Out))
 	}
-	return nil
 }
 
 // refresh reads the facts, and assesses the services.
@@ -217,7 +250,7 @@ func (r *run) refresh(ctx context.Context) error {
 		return err
 	}
 	if len(r.Report.Services) == 0 {
-		return fmt.Errorf("%s: no service is known; list services with: bulkhead mode", strings.Join(r.Opts.Scope.Args(), " "))
+		return fmt.Errorf("%s: no service is known; list services with: bulkhead mode", strings.TrimPrefix(r.Facts.Shown(r.Opts.Scope), "bulkhead "))
 	}
 	return nil
 }
@@ -229,30 +262,4 @@ func (r *run) remeasure(ctx context.Context) error {
 	}
 	r.changed = false
 	return r.Measure(ctx)
-}
-
-// adaptCommands makes the commands of the report begin as this invocation did.
-func (r *run) adaptCommands() {
-	for _, s := range r.Report.Services {
-		for _, b := range slices.Concat(s.Waits(), s.Accepted) {
-			for i, command := range b.Commands {
-				b.Commands[i] = r.env.Suggest(command) // b is a copy, but shares this slice with the report
-			}
-		}
-	}
-	for i := range r.Report.Denials {
-		r.Report.Denials[i].Commands = cli.Names(r.Report.Denials[i].Commands, r.env.Suggest)
-	}
-	for _, step := range r.Report.Steps {
-		step.Undo = r.env.Suggest(step.Undo)
-	}
-	for i, note := range r.Report.Notes {
-		r.Report.Notes[i] = r.env.Suggest(note)
-	}
-	for i, w := range r.Report.Waits {
-		r.Report.Waits[i].Reason = r.env.Suggest(w.Reason)
-		r.Report.Notes = append(r.Report.Notes, r.Report.Waits[i].Reason) // where scripts for v0.6.0 read it
-	}
-	r.Report.Commands = cli.Names(r.Report.Commands, r.env.Suggest)
-	r.Report.Next = r.env.Suggest(r.Report.Next)
 }

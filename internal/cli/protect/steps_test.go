@@ -65,8 +65,8 @@ func TestPlanOmitsDeniedCallsBetweenMembers(t *testing.T) {
 func TestStepPrintsItsGains(t *testing.T) {
 	s := newShop(t, firstVisitor)
 	s.apply("enforce", networkPolicy("only-api", "podSelector: {}, "+fromAPI))
-	s.protect("", "--yes --answer "+published+"=outside", "only raise alerts", "!Now allowed")
-	s.protect("", "", "Now allowed: calls to shop/db from ", " on TCP/5432", "!No longer allowed")
+	s.protect("", "--yes --answer "+published+"=outside", "only raise alerts", "!Would allow")
+	s.protect("", "", "Would allow: calls to shop/db from ", " on TCP/5432", "!Would no longer allow")
 
 	report, _ := s.report("--yes")
 	gains := func(c api.PermissionChange) bool { return c.Service == "shop/db" && c.Gains == "TCP/5432" }
@@ -185,7 +185,7 @@ func TestTrialCallsAreListedFirstAndInFull(t *testing.T) {
 		s.dial(call{"shop/api", "shop/db", 100 + 100*i})
 	}
 
-	out := s.protect("", "", "To allow the 6 that passed")
+	out := s.protect("", "", "To allow the 6 calls that services made in a trial")
 	if strings.Count(out, "\npassed  ") != 6 || strings.LastIndex(out, "\npassed  ") > strings.Index(out, "\nblocked  ") {
 		t.Errorf("want six calls that passed before the first denial:\n%s", out)
 	}

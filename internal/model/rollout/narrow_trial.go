@@ -14,7 +14,6 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/policytext"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/reasons"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
-	"github.com/bulkhead-firewall/bulkhead/internal/text/terminal"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -91,7 +90,7 @@ func (r *Run) planNarrowed(ctx context.Context, t *narrowTrial, busy map[string]
 	intent, changed := r.Facts.adoption(t)
 	switch {
 	case slices.ContainsFunc(t.services, func(service string) bool { return !r.Opts.Selects(service) }):
-		plan.Notef("narrower policies are being tried for further services; to continue: %s", r.Facts.Covering(t.services))
+		plan.Notef("narrower policies are being tried for further services; to continue: %s", r.Facts.Protecting(t.services))
 		return plan, nil
 	case t.retracted || t.differsFrom(r.Opts.Answers) || r.admitsRefusedClient(ctx, t):
 		plan.Waitf("", "your answer differs from the one that is being tried for %s; "+
@@ -129,18 +128,16 @@ func (r *Run) planNarrowed(ctx context.Context, t *narrowTrial, busy map[string]
 	}
 
 	step.Adds = results[0].Added
+	words := r.Facts.Words
 	for _, shadow := range t.shadows {
 		before := cmp.Or(r.Facts.active(shadow.Key()), &ActivePolicy{}).YAML
-		for _, x := range without(permissionsIn(before), reasons.Allowed(shadow.parsed)) {
-			step.Removes = append(step.Removes, fmt.Sprintf("%s (%s)", exposure.Describe(r.Facts.Words, r.Facts.list(shadow.Selects), x), shadow.Key()))
-			step.Narrows = ordered.Union(step.Narrows, []string{shadow.Key().String()})
+		removed := without(permissionsIn(before), reasons.Allowed(shadow.parsed))
+		for _, x := range removed {
+			step.Removes = append(step.Removes, fmt.Sprintf("%s (%s)", exposure.Describe(words.directory, r.Facts.list(shadow.Selects), x), words.Policy(shadow.Key())))
 		}
-		if shadow.wide && !shadow.tries().Removes {
-			step.Risks = append(step.Risks, shadow.Key().String()+" still restricts future "+r.Facts.Words.Pod()+"s, which lose these permissions too")
+		if shadow.wide && len(removed) > 0 && !shadow.tries().Removes {
+			step.Risks = append(step.Risks, fmt.Sprintf(futureWorkloads, words.Policy(shadow.Key()), words.Pod()))
 		}
-	}
-	if slices.ContainsFunc(t.shadows, func(p ActivePolicy) bool { return p.tries().Removes }) {
-		step.Narrows = nil // a deleted policy no longer restricts future workloads, so the step is more than a narrowing
 	}
 	err = r.finishNarrowing(ctx, &plan, step, results[0].docs)
 	return plan, err
@@ -176,7 +173,7 @@ func (f *Facts) adoption(t *narrowTrial) (intent api.Rework, changed string) {
 		case active.parsed == nil && tried.Removes, active.parsed != nil && policytext.SameRules(active.parsed, shadow.parsed):
 			// The owner of the policy has made the change.
 		default:
-			return intent, shadow.Key().String()
+			return intent, f.Words.Policy(shadow.Key())
 		}
 	}
 	return intent, ""
@@ -191,12 +188,12 @@ func (r *Run) finishNarrowing(ctx context.Context, plan *Plan, step *Step, edits
 	}
 	p, err := r.Preview(ctx, step)
 	if api.HasCode(err, api.Conflict) { // a file of the daemon defines one of the policies
-		remedy := "to try the narrower policies as shadows, omit --out"
+		remedy := Sayf("to try the narrower policies as shadows, omit --out")
 		if len(step.Shadows) > 0 {
-			remedy = "check what the shadows would deny, then copy their rules by hand, the added ones first; " +
-				"see: bulkhead policy get -n " + quote.Shell(step.Shadows[0].Namespace) + " -o yaml"
+			remedy = Sayf("check what the shadows would deny, then copy their rules by hand, the added ones first; see: %s",
+				Inspect("bulkhead policy get -n "+quote.Shell(step.Shadows[0].Namespace)+" -o yaml"))
 		}
-		plan.Waitf("", "%v; %s", err, terminal.Message(remedy))
+		plan.Waitf("", "%v; %s", err, remedy)
 		return nil
 	}
 	if err != nil {
@@ -216,7 +213,7 @@ func (r *Run) finishNarrowing(ctx context.Context, plan *Plan, step *Step, edits
 		// Other steps of the service are planned already, and these blockers do not hold them back.
 		gate := Service{Name: s.Name, Blockers: held[s.Name]}
 		for _, b := range r.unreadyToNarrow(s.Name) {
-			gate.Block(r.Opts.Accept, b)
+			gate.Block(r.Opts.accepted(), b)
 		}
 		s.Accepted = append(s.Accepted, gate.Accepted...)
 		s.Narrowing = append(s.Narrowing, gate.Blockers...)
@@ -260,16 +257,23 @@ func (r *Run) endangersOtherEngine(plan *Plan, step *Step) bool {
 	if !slices.ContainsFunc(step.Change.Docs, func(d Document) bool { return d.Key.Kind == policy.KindNetworkPolicy }) {
 		return false
 	}
-	for _, engine := range r.Facts.engines {
-		if !engine.Assumed {
-			plan.Waitf("", "the NetworkPolicies are not narrowed, because %s enforces them without Bulkhead's policies; %s",
-				engine.Name, apirow.OtherEngineRemedy(engine))
-			return true
-		}
+	if obstacle := r.Facts.engineObstacle(); obstacle != "" {
+		plan.Waitf("", "%s", obstacle)
+		return true
 	}
 	if r.Opts.Kubernetes {
-		step.Risks = append(step.Risks, "if your network plugin also enforces NetworkPolicies, do not narrow them: "+
-			"it would block calls that only Bulkhead's policies then allow")
+		step.Risks = append(step.Risks, unknownEngine)
 	}
 	return false
+}
+
+// engineObstacle names an engine that is known to enforce NetworkPolicies too, with the remedy, or returns "".
+func (f *Facts) engineObstacle() string {
+	for _, engine := range f.engines {
+		if !engine.Assumed {
+			return fmt.Sprintf("the NetworkPolicies are not narrowed, because %s enforces them without Bulkhead's policies; %s",
+				engine.Name, apirow.OtherEngineRemedy(engine))
+		}
+	}
+	return ""
 }

@@ -7,9 +7,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/patch"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/proposal"
-	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
-	"github.com/bulkhead-firewall/bulkhead/internal/text/terminal"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -27,12 +25,12 @@ func editedAll(edits []api.PolicyText) (docs []Document) {
 
 // addNotes adds the notes of a patch. One about a decision without effect is a reason to wait.
 func (p *Plan) addNotes(patch *api.Patch) {
-	p.Commands = command.Merge(p.Commands, patch.Commands...)
+	p.quoteCommands(patch)
 	for _, text := range patch.Notes {
 		if slices.Contains(patch.Pending, text) {
-			p.Waitf("", "%s", quote.Text(text))
+			p.Waitf("", "%s", quoted(text))
 		} else {
-			p.Notef("%s", quote.Text(text))
+			p.Notef("%s", quoted(text))
 		}
 	}
 }
@@ -115,7 +113,7 @@ func (r *Run) additions(ctx context.Context, plan *Plan, s *Service) ([]Document
 		return nil, err
 	}
 	for _, text := range p.Obstacles {
-		plan.Notef("%s", quote.Text(text))
+		plan.Notef("%s", quoted(text))
 	}
 	if len(docs) > 0 {
 		docs[0].Rules = append(patch.Rules(p.Effect, p.Calls...), r.Facts.upstreamRules(s.Name)...)
@@ -127,14 +125,14 @@ func (r *Run) additions(ctx context.Context, plan *Plan, s *Service) ([]Document
 	// The service goes on without the rule.
 	if r.Facts.lacksAccepted(s.Name) {
 		plan.Notef("%s denies a call that you allowed, for which no rule can be generated; "+
-			"write it by hand, or deny the call; see: %s", r.Facts.Words.Name(s.Name), terminal.Verbatim("bulkhead review --all"))
+			"write it by hand, or deny the call; see: %s", r.Facts.Words.Name(s.Name), Inspect("bulkhead review --all"))
 	}
 	s.Next = ""
 	if s.Stage == Alert {
 		s.Next = Enforce
 		asRunning := api.ServiceMode{Service: s.Name, Workloads: 1}
 		for _, b := range r.Facts.Blockers(asRunning, Enforce, r.Opts) {
-			s.Block(r.Opts.Accept, b)
+			s.Block(r.Opts.accepted(), b)
 		}
 	}
 	return nil, nil

@@ -62,6 +62,9 @@ func (c Change) Request() api.ApplyRequest {
 func (r *Run) planSteps(ctx context.Context) (plan Plan, err error) {
 	docs, err := r.documents(ctx, &plan)
 	for _, action := range []Action{Update, Revise, Try, TryShadow, Enforce, Promote} {
+		if err == nil && action == Enforce {
+			err = r.holdUntried(ctx, &plan)
+		}
 		if err == nil {
 			err = r.planStep(ctx, &plan, action, docs)
 		}
@@ -127,7 +130,7 @@ func (r *Run) documents(ctx context.Context, plan *Plan) (docs map[string][]Docu
 // in their way, it also returns the intent with which the writer fits them in.
 func (r *Run) firstPolicies(ctx context.Context, s *Service) (docs []Document, intent api.Rework, err error) {
 	if docs, err = r.generate(ctx, s.Name); err == nil && len(docs) == 0 {
-		s.Block(nil, Blocker{Reason: r.Facts.silentReason(), silent: true, Commands: r.closeCommands(s.Name)})
+		s.Block(nil, Blocker{Reason: r.Facts.silentReason(), silent: true, Remedies: remedies(r.closing(s.Name))})
 	}
 	if s.Next == Try {
 		r.fold(ctx, &intent, s.Name)
@@ -190,7 +193,7 @@ func (r *Run) newStep(plan *Plan, action Action, docs map[string][]Document) (*S
 
 	var services []*Service
 	for _, s := range r.Report.Services {
-		if s.Next != action {
+		if s.Next != action || s.untried {
 			continue
 		}
 		// If two services edit the same policy, only the first edit is taken. The next run takes the second.
@@ -254,10 +257,14 @@ func (r *Run) risks(p api.Preview, action Action) []string {
 	if !action.completes() && action != Close {
 		return nil
 	}
-	r.verbatim = slices.Concat(r.verbatim, p.Risks, p.Warnings)
-	out := slices.Clone(p.Risks)
+	var out []string
+	for _, text := range p.Risks {
+		out = append(out, r.risk(quoted(text)))
+	}
 	if r.Facts.Team {
-		out = append(out, p.Warnings...)
+		for _, text := range p.Warnings {
+			out = append(out, r.risk(quoted(text)))
+		}
 		out = append(out, "your role cannot check that the services are ready; "+
 			"a call that was not seen will be denied, so first restart each service and run its jobs")
 	}

@@ -9,7 +9,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/directory"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/exposure"
 	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
-	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/advice"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -26,7 +26,6 @@ type wideness struct {
 	services []string
 	policies []api.PolicyExcess // with only their wide parts
 	open     []policy.Direction // that no policy of the service isolates
-	foreign  bool               // the question says that another tool manages one of the policies
 }
 
 // findWide returns the questions about the excess of the run's services, and notes the policies that it cannot change.
@@ -49,7 +48,7 @@ func (r *Run) findWide(plan *Plan) (out []*wideness) {
 			w.services = slices.Concat(w.services, r.waitingJobs(p))
 			out = append(out, w)
 		default:
-			plan.Remarkf(p.Selects, "%s keeps several services open; to narrow it: %s", p.Key(), r.Facts.Covering(p.Selects))
+			plan.Remarkf(p.Selects, "%s keeps several services open; to narrow it: %s", r.Facts.Words.Policy(p.Key()), r.Facts.Protecting(p.Selects))
 		}
 	}
 
@@ -88,25 +87,18 @@ func (r *Run) waitingJobs(p *ActivePolicy) (out []string) {
 // questions wait, and an answer that contradicts the trial ends it.
 func (r *Run) decideWide(ctx context.Context, plan *Plan) (questions []api.Question, err error) {
 	r.trials = r.narrowTrials()
-	var due []*wideness
 	for _, w := range r.findWide(plan) {
-		isForeign := func(x api.PolicyExcess) bool { return !r.editable(ctx, policy.Key(x.PolicyName)) }
-		if w.foreign = r.Opts.Attended && r.Opts.Out == "" && slices.ContainsFunc(w.policies, isForeign); w.foreign {
-			w.Text += " " + onlyPatches
-		}
 		questions = append(questions, w.Question)
 		if r.waitsForTrial(plan, w) {
 			continue
 		}
-		if w.Answer = r.allAnswers()[w.ID]; w.Answer != "" || !r.isPremature(w) {
-			due = append(due, w)
+		w.Answer = r.allAnswers()[w.ID]
+		if w.Answer == "" && r.anyService(w, func(s *Service) bool { return s.Next == Update }) {
+			continue // a denied call is more urgent than the question
 		}
-	}
-	r.askTogether(plan, due)
-
-	for _, w := range due {
-		if w.Question = r.raise(plan, w.Question)[0]; w.Answer == "" {
-			r.undecided = ordered.Union(r.undecided, w.services)
+		plan.raise(w.Question)
+		if w.Answer == "" {
+			r.undecided = append(r.undecided, w)
 			continue
 		}
 
@@ -162,11 +154,14 @@ func (r *Run) planWide(ctx context.Context) (plan Plan, err error) {
 	}
 	for _, step := range r.Report.Steps {
 		for _, service := range step.Services {
-			// The first policies of other services need not cost a user another run. Scripts keep their sequence of steps.
-			onlyMode := r.Opts.Attended && step.Action == Try && len(step.generated[service]) == 0 && !r.byPolicy(r.Facts.ModeOf(service))
-			busy[service] = busy[service] || (len(step.Change.Docs) > 0 && !onlyMode)
+			isWritten := len(step.generated[service]) > 0 || r.byPolicy(r.Facts.ModeOf(service))
+			busy[service] = busy[service] || (isWritten && len(step.Change.Docs) > 0)
 		}
 	}
+	for _, w := range r.undecided {
+		r.Report.WideQuestions = append(r.Report.WideQuestions, r.describeWide(ctx, w, busy))
+	}
+
 	for _, t := range r.trials {
 		narrowed, err := r.planNarrowed(ctx, t, busy)
 		if err != nil {
@@ -217,7 +212,8 @@ func (r *Run) planKeep(ctx context.Context, list []*wideness) (plan Plan, err er
 	}
 	if docs := results[0].docs; len(docs) > 0 {
 		step.SetChange(Change{Docs: docs})
-		return Plan{Steps: []*Step{step}, Notes: plan.Notes, Commands: plan.Commands, messages: plan.messages}, nil
+		plan.Steps, plan.Waits = []*Step{step}, nil
+		return plan, nil
 	}
 	for _, w := range list {
 		reason := cmp.Or(results[0].Obstacle, "the files that have it are not applied yet")
@@ -232,15 +228,16 @@ func (r *Run) keptOpenBy() (names []string) {
 		p := r.Facts.active(policy.Key(x.PolicyName))
 		isWide := slices.ContainsFunc(x.Parts, func(part api.ExcessPart) bool { return part.Wide })
 		if isWide && p != nil && p.wide && p.Namespace != "" && slices.ContainsFunc(p.Selects, r.Opts.Selects) {
-			names = append(names, p.Key().String())
+			names = append(names, r.Facts.Words.Policy(p.Key()))
 		}
 	}
 	return names
 }
 
 // narrowCommand returns the command that narrows the policies of a service, and isolates its open directions.
-func (r *Run) narrowCommand(service string) command.Command {
-	return r.Opts.Scope.Option("--answer", r.Facts.showID(exposure.ServiceQuestion(service))+"="+narrowChoice).Out(r.Opts.Out)
+func (r *Run) narrowCommand(service string) Suggestion {
+	c := r.Opts.Scope.Option("--answer", exposure.ServiceQuestion(service)+"="+narrowChoice).Out(r.Opts.Out)
+	return r.Facts.Suggest(advice.Protect, c, r.covered()...)
 }
 
 // isNarrowed reports whether the user has chosen in this run to narrow a policy of a service.
