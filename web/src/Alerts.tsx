@@ -9,7 +9,7 @@ import { Act, Panel, Told } from './Panel';
 import { QuarantineChange } from './Quarantine';
 import type { Actions } from './navigation';
 import { titleAmong } from './outcome';
-import { ago, clock, count, named, port, process, show } from './text';
+import { ago, clock, count, namedAs, port, process, show } from './text';
 
 const signs = { low: '○', medium: '△', high: '▲', critical: '◆' };
 
@@ -144,7 +144,7 @@ function Incident({ alerts, actions }: { alerts: Alert[]; actions: Actions }) {
       <ol class="timeline">
         {edges.map((e) => (
           <li key={e.server + port(e) + e.first}>
-            <time dateTime={e.first}>{clock(e.first)}</time> {named(e.name ?? e.server)} {port(e)}: {outcome(e)},{' '}
+            <time dateTime={e.first}>{clock(e.first)}</time> {namedAs(e.name, e.server)} {port(e)}: {outcome(e)},{' '}
             {count(e.count, 'time')}, last {ago(e.last)}
           </li>
         ))}

@@ -8,7 +8,7 @@ import { Permissions, Totals } from './Effect';
 import { edgeID } from './model';
 import { Act, Told } from './Panel';
 import type { Actions } from './navigation';
-import { count, named, port, show, words } from './text';
+import { count, named, namedAs, port, show, words } from './text';
 
 interface Props {
   request: ApplyRequest;
@@ -168,7 +168,7 @@ function Rows({ title, class: kind, rows, actions }: { title: string; class: str
         {rows.map((r) => (
           <li key={edgeID(r)}>
             <button onClick={() => actions.select(r.client, r.server)}>
-              <span>{named(r.client)} → {named(r.names?.[0] ?? r.server)} {port(r)}</span>
+              <span>{named(r.client)} → {namedAs(r.names?.[0], r.server)} {port(r)}</span>
               <span class="hint">{count(r.count, 'connection')}; {show(r.reason)}</span>
             </button>
           </li>

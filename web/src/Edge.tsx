@@ -8,7 +8,7 @@ import { marks } from './Map';
 import { edgeID, stateOf, type Line } from './model';
 import { Panel, Told } from './Panel';
 import type { Actions } from './navigation';
-import { ago, bytes, clock, count, named, port, process, short, show } from './text';
+import { ago, bytes, clock, count, named, namedAs, port, process, short, show } from './text';
 
 interface Props {
   client: string;
@@ -21,12 +21,12 @@ interface Props {
 export function EdgePanel({ client, server, line, live, actions }: Props) {
   const edges = live.graph.edges.filter((e) => e.client === client && e.server === server);
   const others = line?.edges.filter((e) => e.client !== client || e.server !== server) ?? [];
-  const name = edges[0]?.names?.[0] ?? server;
+  const name = edges[0]?.names?.[0];
   return (
-    <Panel title={`${short(client)} → ${short(name)}`} kind="calls" onClose={actions.close}>
+    <Panel title={`${short(client)} → ${name ? show(name) : short(server)}`} kind="calls" onClose={actions.close}>
       <p class="ends">
         <button onClick={() => actions.go({ at: 'service', name: client })}>{named(client)}</button> calls{' '}
-        <button onClick={() => actions.go({ at: 'service', name: server })}>{named(name)}</button>
+        <button onClick={() => actions.go({ at: 'service', name: server })}>{namedAs(name, server)}</button>
       </p>
       {!edges.length && <p>This call is no longer on the map.</p>}
       {edges.map((e) => <Port key={edgeID(e)} edge={e} generation={live.status.generation} until={live.until} actions={actions} />)}
@@ -37,7 +37,7 @@ export function EdgePanel({ client, server, line, live, actions }: Props) {
             {others.map((e) => (
               <li key={edgeID(e)}>
                 <button onClick={() => actions.go({ at: 'edge', client: e.client, server: e.server })}>
-                  <span>{named(e.client)} → {named(e.names?.[0] ?? e.server)}</span>
+                  <span>{named(e.client)} → {namedAs(e.names?.[0], e.server)}</span>
                   <span class={'state ' + stateOf(e)}>{port(e)} · {marks[stateOf(e)].word}</span>
                 </button>
               </li>

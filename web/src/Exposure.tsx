@@ -3,7 +3,7 @@
 import { send, type Exposure as Measured, type Permission } from './api';
 import { useAnswer } from './live';
 import { Told } from './Panel';
-import { count, named, show } from './text';
+import { count, namedAs, show } from './text';
 
 /** Exposure asks again when version changes, because each answer surveys all nodes. */
 export function Exposure({ name, version }: { name: string; version: string }) {
@@ -39,7 +39,7 @@ function Permissions({ list }: { list: Permission[] }) {
     <ul class="plain">
       {list.map((p) => (
         <li key={JSON.stringify(p)}>
-          {p.direction === 'ingress' ? 'from' : 'to'} {named(p.display?.peer ?? p.peer)}{p.except && ` except ${show((p.display?.except ?? p.except).join(', '))}`}: {p.ports}{' '}
+          {p.direction === 'ingress' ? 'from' : 'to'} {namedAs(p.display?.peer, p.peer)}{p.except && ` except ${show((p.display?.except ?? p.except).join(', '))}`}: {p.ports}{' '}
           <span class="hint">{show([p.class, p.rule, p.reason, p.workload].filter(Boolean).join(' · '))}</span>
         </li>
       ))}

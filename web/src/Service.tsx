@@ -17,7 +17,7 @@ import { ServiceQuarantine } from './Quarantine';
 import { AlertLines, waits } from './Alerts';
 import { ServiceState } from './State';
 import type { Actions } from './navigation';
-import { ago, count, named, port, short, show, words } from './text';
+import { ago, count, named, namedAs, port, short, show, words } from './text';
 
 interface Props {
   node: GraphNode;
@@ -38,13 +38,13 @@ export function ServicePanel({ node, live, actions, focus, onFocus }: Props) {
   const ends = new Set([name, ...hosts.map((n) => n.name)]);
   const alerts = live.alerts.toReversed().filter((a) => waits(a) && (a.client.service === name || a.details?.edges?.some((e) => e.server === name)));
   return (
-    <Panel title={named(name)} kind={host === undefined ? node.kind : words.node} onClose={actions.close}>
+    <Panel title={named(name)} kind={host !== undefined || node.kind === 'node' ? words.node : node.kind} onClose={actions.close}>
       <button aria-pressed={focus === name} onClick={() => onFocus(focus === name ? undefined : name)}>Show only its neighbours</button>
       {node.hostNetwork && (
         <p class="hint">It uses the network of its {words.node}s, so no policy or mode applies to it. The calls below are those of its {words.node}s, and may belong to other programs there.</p>
       )}
       {hosted.length > 0 && <p class="hint">These calls include those of its host-network {words.pod}s: {hosted.map((n) => named(n.name)).join(', ')}.</p>}
-      {node.kind === 'node' && <p class="hint">The {words.node} of the workload at the other end: its health checks, and {words.pod}s on its network.</p>}
+      {node.kind === 'node' && <p class="hint">The {words.node} of the {words.workload} at the other end: its health checks, and {words.pod}s on its network.</p>}
       {filtered && (
         <>
           <p><ServiceState node={node} explained /></p>
@@ -111,7 +111,7 @@ function Neighbours({ of, title, edges, end, actions }: { of: string; title: str
         {edges.map((e) => (
           <li key={e.client + e.server + port(e)}>
             <button onClick={() => actions.go({ at: 'edge', client: e.client, server: e.server })}>
-              <span>{named(e.names?.[0] ?? e[end])}{e[other] !== of && <span class="hint"> at {named(e[other])}</span>}</span>
+              <span>{namedAs(e.names?.[0], e[end])}{e[other] !== of && <span class="hint"> at {named(e[other])}</span>}</span>
               <span class={'state ' + stateOf(e)}>
                 {port(e)} · {marks[stateOf(e)].word}
               </span>

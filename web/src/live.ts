@@ -58,7 +58,7 @@ export function useLive() {
       try {
         const [graph, status, alerts] = await Promise.all([get<Graph>('graph'), get<Status>('status'), get<Alert[]>('alerts')]);
         if (gone) return;
-        learnNames(graph.nodes, status.kubernetes !== undefined);
+        learnNames(graph.nodes, status);
         for (const a of alerts) { // the stream has only the flows of one node, but alerts are shared
           for (const e of a.details?.edges ?? []) {
             const id = edgeID({ ...e, client: e.client ?? a.client.service } as never);

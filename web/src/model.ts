@@ -2,7 +2,7 @@
 
 import type { Edge, Graph, GraphNode, Mode, Verdict, ServiceMode } from './api';
 import { stepOf, type Step } from './step';
-import { displayName, named, short, show, words } from './text';
+import { displayName, named, namedAs, short, show, words } from './text';
 
 export interface Card {
   id: string;
@@ -191,7 +191,7 @@ export function picture(observed: Graph, view: View): Picture {
     else if (shared.has(n.name)) add(undefined, n.name, n.kind === 'node' ? `own ${words.node}` : short(n.name), n);
     else {
       if (callsIn.has(n.name)) add(undefined, visitors + n.name, n.kind === 'world' ? 'world' : named(n.name), n);
-      if (called.has(n.name)) add(outside, n.name, named(called.get(n.name)!.names?.[0] ?? n.name), n);
+      if (called.has(n.name)) add(outside, n.name, namedAs(called.get(n.name)!.names?.[0], n.name), n);
     }
   }
   return { cards: [...cards.values()], boxes: [...boxes.values()], ...lines(edges, cardOf, cards, shared, view), omitted: 0, cardOf };

@@ -1,8 +1,9 @@
 // How far a service is on its way to enforcement, as its card shows it.
 
 import type { GraphNode, ServiceMode } from './api';
+import { words } from './text';
 
-/** steps has a sign for each step, so that they differ without color. */
+/** steps has a sign for each step, so that they differ without color. Getters use the words of the current platform. */
 export const steps = {
   learning: { sign: '●○○', word: 'learning', hint: 'It has no policy of its own yet; its calls are recorded' },
   open: { sign: '○○○', word: 'open', hint: 'No policy keeps clients out, so their calls pass in every mode' },
@@ -10,9 +11,9 @@ export const steps = {
   shadow: { sign: '●●○', word: 'shadow', hint: 'Its policy is a shadow, which reports and blocks nothing' },
   enforced: { sign: '●●●', word: 'enforced', hint: 'Its policy is enforced' },
   unconfirmed: { sign: '?', word: 'unconfirmed', hint: 'A daemon has not confirmed its rules' },
-  unprotected: { sign: '!', word: 'unprotected', hint: 'A workload runs without rules' },
-  quarantined: { sign: '×', word: 'quarantined', hint: 'It reaches nothing, and only its node can call it' },
-  'partly-quarantined': { sign: '×', word: 'quarantine', hint: 'Some of its workloads are in quarantine' },
+  unprotected: { sign: '!', word: 'unprotected', get hint() { return `A ${words.workload} runs without rules`; } },
+  quarantined: { sign: '×', word: 'quarantined', get hint() { return `It reaches nothing, and only its ${words.node} can call it`; } },
+  'partly-quarantined': { sign: '×', word: 'quarantine', get hint() { return `Some of its ${words.workload}s are in quarantine`; } },
   mixed: { sign: '◌', word: 'mixed', hint: 'Its services are in different states' },
 };
 

@@ -1,34 +1,43 @@
 // Names, labels and reasons are others' words. The page only ever sets them as text; what could still reorder or
 // hide letters on the screen is written out.
 
-import type { GraphNode, Process } from './api';
+import type { GraphNode, Process, Status } from './api';
 
 const hidden = /[\p{Cc}\p{Cf}\p{Zl}\p{Zp}]/gu;
 
 export const show = (s: string) => s.replace(hidden, (c) => `\\u{${c.codePointAt(0)!.toString(16)}}`);
 
-const ofClusters = { namespace: 'namespace', Namespaces: 'Namespaces', pod: 'pod', node: 'node' };
-const ofProjects = { namespace: 'project', Namespaces: 'Projects', pod: 'container', node: 'host' };
+const ofClusters = { namespace: 'namespace', Namespaces: 'Namespaces', pod: 'pod', workload: 'workload', node: 'node' };
+const ofProjects = { namespace: 'project', Namespaces: 'Projects', pod: 'container', workload: 'container', node: 'host' };
 
 /** words are those of the user's platform. */
 export let words = ofClusters;
 
 let displayNames = new Map<string, string>();
 
-/** learnNames takes the display names and the words for all text from the newest graph. */
-export function learnNames(nodes: GraphNode[], kubernetes: boolean) {
+/** learnNames takes the display names from the newest graph, and the words from the daemon's status. */
+export function learnNames(nodes: GraphNode[], status: Pick<Status, 'containers' | 'kubernetes'>) {
   displayNames = new Map(nodes.flatMap((n) => (n.displayName ? [[n.name, n.displayName]] : [])));
-  words = displayNames.size > 0 && !kubernetes ? ofProjects : ofClusters;
+  const hasProjects = displayNames.size > 0 && !status.kubernetes; // an older daemon does not report containers
+  words = status.containers || hasProjects ? ofProjects : ofClusters;
 }
 
 /** displayName is "shop/db" for the service db of the Compose project shop. Requests use its stored name. */
 export const displayName = (service: string) => displayNames.get(service) ?? service;
 
-/** named is an end of a call, as the commands accept it. */
+/** named is the stored name of an end of a call, as the commands accept it. Never pass it any other text. */
 export const named = (end: string) => show(displayName(end));
 
-/** short is a service without its namespace. */
-export const short = (service: string) => named(displayName(service).replace(/^[^/]*\//, ''));
+/** namedAs is like named, unless the end has a finished name, such as a DNS name, which is shown as it is. */
+export const namedAs = (finished: string | undefined, end: string) => show(finished ?? displayName(end));
+
+const network = /^([\d.]+|.*:.*)\/\d+$/;
+
+/** short is like named, but omits the namespace of a service or a workload. */
+export function short(end: string): string {
+  const name = named(end);
+  return network.test(end) ? name : name.slice(name.indexOf('/') + 1);
+}
 
 /** process is who opened a connection. */
 export const process = (p: Process) => [p.command ?? 'an exited process', p.notInImage && `not in the image (${p.notInImage})`, p.user && `user ${p.user}`, p.image].filter(Boolean).map((s) => show(s!)).join(', ');

@@ -3,7 +3,7 @@ import type { Edge, Graph } from '../src/api';
 import { clientCard, nameOfCard, picture, sharedServices, type View } from '../src/model';
 import { learnNames, named, words } from '../src/text';
 
-afterEach(() => learnNames([], false));
+afterEach(() => learnNames([], {}));
 
 function edge(client: string, server: string, fields: Partial<Edge> = {}): Edge {
   const time = '2026-01-01T00:00:00Z';
@@ -69,12 +69,21 @@ test('many servers outside start as one card', () => {
 test('Compose services are shown in their projects, under their display names', () => {
   const g = graph(edge('default/shop-web', 'default/shop-db'), edge('default/blog-web', 'default/cache'), edge('node', 'default/shop-web'));
   for (const n of g.nodes) if (n.name.includes('-')) n.displayName = n.name.slice('default/'.length).replace('-', '/');
-  learnNames(g.nodes, false);
+  learnNames(g.nodes, {});
 
   const p = draw(g);
   expect(p.boxes.map((box) => [box.title, ...box.cards.map((c) => c.label)])).toEqual([['shop', 'web', 'db'], ['blog', 'web'], ['default', 'cache']]);
   expect(p.lines[0]).toMatchObject({ from: 'default/shop-web', to: 'default/shop-db' });
   expect([named('default/shop-db'), words.namespace, p.cards.at(-1)!.label]).toEqual(['shop/db', 'project', 'own host']);
+});
+
+test('a service and a DNS name that are called "node" keep that name on a Compose host', () => {
+  const g = graph(edge('node', 'default/shop-node'), edge('default/shop-node', '192.0.2.1', { names: ['node'] }));
+  g.nodes[0].displayName = 'host';
+  g.nodes[1].displayName = 'shop/node';
+  learnNames(g.nodes, { containers: true });
+
+  expect(draw(g).cards.map((c) => [c.id, c.label])).toEqual([['node', 'own host'], ['default/shop-node', 'node'], ['192.0.2.1', 'node']]);
 });
 
 test('focus shows only direct neighbours', () => {
