@@ -302,17 +302,22 @@ func (p *player) follow(args []string) {
 		return
 	}
 
-	// A user with a folder edits no policy live, because the next commit would revert that.
 	printed := list[n%len(list)]
-	words := printed.words
+	if words := p.asTyped(printed.words); words != nil {
+		p.run(words, printed.turn == p.turns)
+	}
+}
+
+// asTyped returns a printed command as the user runs it, or nil. A user with a folder edits no policy live, because the next
+// commit would revert that.
+func (p *player) asTyped(words []string) []string {
 	switch c := parseCommand(words); {
 	case !p.folder || c.has("--out") || !c.writes() || c.verb == "flows forget":
+		return words
 	case c.verb == "allow" || c.verb == "deny" || c.verb == "protect" && !c.has("--trial"):
-		words = slices.Concat(words, strings.Fields(p.out()))
-	default:
-		return
+		return slices.Concat(words, strings.Fields(p.out()))
 	}
-	p.run(words, printed.turn == p.turns)
+	return nil
 }
 
 func (p *player) decideAlert(args []string) {

@@ -34,3 +34,5 @@ func milliseconds(p *os.ProcessState) int {
 
 func lawCounter(law int) string      { return fmt.Sprint("law ", law) }
 func partCounter(name string) string { return "part " + name }
+
+func purposeCounter(purpose string) string { return "advice to " + purpose }

@@ -30,6 +30,10 @@
 // connections and DNS queries (packets.go): for all traffic of the story, for each call that a command names, and for
 // the whole matrix at each audit and at the end.
 //
+// A result states the purpose of each command that it suggests. Stories follow that advice directly after it was printed
+// (advice.go), and law 15 compares its purpose with the matrix and with packets. They run only Bulkhead's own commands,
+// and replace the pods themselves where a restart is suggested.
+//
 // Most generated stories also have traffic in flight (flight.go): each call that was made keeps flowing through every
 // later change, and a traced packet checks the other verdicts that change. They conclude with changes under the whole
 // matrix, when it no longer matters what Bulkhead learns.

@@ -29,6 +29,7 @@ var laws = []law{
 	{"every call and change is in the history as it happened, or in a stated gap", (*checker).historyIsTrue},
 	{"after a node is added or replaced, every command decides as before, or names that node", func(*checker, *turn) {}}, // see law_nodes.go
 	{"a quarantine opens nothing", func(*checker, *turn) {}},                                                             // see quarantine.go
+	{"a suggested command changes the matrix by what its suggestion states; after a suggested restart, all calls still pass", (*checker).adviceHolds},
 }
 
 // undoRestores is law 3.

@@ -40,6 +40,8 @@ type memory struct {
 	trials     map[string]bool // the services for which one was started
 	audited    bool            // every call was tried, so lists of denials are cut short
 
+	advice []advice // of the latest command, until something else happens (law 15)
+
 	asked map[string]question // by ID; a command that was printed long ago may answer any of them
 }
 
@@ -80,6 +82,9 @@ func (m *memory) forget(id string) {
 func (p *player) remember(t *turn) {
 	p.rememberPackets(t)
 	p.rememberServices(t)
+	if t.verifies == nil {
+		p.advice = nil
+	}
 
 	c := t.command
 	if t.rewrites && c == nil {

@@ -1,7 +1,6 @@
 package story
 
 import (
-	"encoding/json"
 	"maps"
 	"regexp"
 	"slices"
@@ -36,7 +35,7 @@ func argumentsOf(line string) []string {
 // followed are the commands that a story follows. The others need a terminal, or act outside of the story.
 var followed = slices.Concat(writers, []string{"explain", "exposure", "learn", "review", "alerts", "alerts show", "status", "policy history"})
 
-// collect records the commands and the questions that a command printed.
+// collect records the commands, the advice and the questions that a command printed.
 func (p *player) collect(c *command) {
 	if c.plainProtect() {
 		p.questions = c.Questions
@@ -45,10 +44,10 @@ func (p *player) collect(c *command) {
 		p.asked[q.ID] = q
 	}
 
-	var document any
-	_ = json.Unmarshal([]byte(c.stdout), &document) // a failed command may print none
+	p.advice = p.adviceOf(c)
+
 	var found []printedCommand
-	for _, line := range commandsIn("", document) {
+	for _, line := range commandsIn("", c.document()) {
 		if words := argumentsOf(line); !placeholder.MatchString(line) && slices.Contains(followed, parseCommand(words).verb) {
 			found = append(found, printedCommand{words, p.turns})
 		}
@@ -63,8 +62,11 @@ func (p *player) collect(c *command) {
 	}
 }
 
-// commandsIn returns the commands in the value of a JSON field.
+// commandsIn returns the commands in the value of a JSON field, apart from those of advice.
 func commandsIn(field string, v any) (out []string) {
+	if field == "advice" {
+		return nil
+	}
 	switch v := v.(type) {
 	case string:
 		if slices.Contains(commandFields, field) {

@@ -61,6 +61,7 @@ func (p *player) quarantine(args []string) {
 	p.past[len(p.past)-1].diverged = true // neither matrix of the turn has the verdicts during the quarantine
 
 	p.checkLaw(14, func(k *checker) { k.quarantineOpensNothing(t, q) })
+	p.checkLaw(15, func(k *checker) { k.adviceIsStated(t, q.set) })
 }
 
 func (p *player) executeNoted(words ...string) *command {

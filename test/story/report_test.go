@@ -84,6 +84,10 @@ func (r *report) text(on []string) string {
 	for i, l := range laws {
 		fmt.Fprintf(&b, "%3d %8d %7d  %s\n", i+1, r.counts[lawCounter(i+1)], r.broken[lawCounter(i+1)], l.text)
 	}
+	fmt.Fprintln(&b, "law 15 applied to advice with the purpose")
+	for _, purpose := range purposes {
+		fmt.Fprintf(&b, "%12d  %s\n", r.counts[purposeCounter(purpose)], purpose)
+	}
 	for _, signature := range slices.Sorted(maps.Keys(r.failures)) {
 		fmt.Fprintf(&b, "%5d × %s\n", r.failures[signature], signature)
 	}
