@@ -274,3 +274,36 @@ func (m matrix) withResults(sent map[call]bool) matrix {
 	}
 	return m
 }
+
+// heed often follows the advice of the latest command, and sometimes asks for advice first. It has its own dice, so that the
+// other draws do not depend on the amount of advice.
+func (g *generator) heed(take func(steps ...string), d dice) {
+	if g.partitioned || len(g.running()) == 0 {
+		return
+	}
+	if d.chance(0.25) {
+		project := g.running()[d.IntN(len(g.running()))].project
+		take(g.command(project, "%s", d.pick("status", "alerts", "alerts", "exposure", "protect --dry-run"+g.out())))
+	}
+
+	// Each purpose is equally likely, however often an output repeats it. A quarantine is left to the end of the story.
+	for range 3 {
+		offered := filter(purposes, func(purpose string) bool { return purpose != "quarantine" && len(g.adviceTo(purpose)) > 0 })
+		if len(offered) == 0 || d.chance(0.5) {
+			return
+		}
+		purpose := d.pick(offered...)
+		g.met("follow-advice")
+		take(fmt.Sprint("follow-advice ", purpose, " ", d.IntN(len(g.adviceTo(purpose)))))
+	}
+}
+
+// heedQuarantine follows the advice of an alert to quarantine a service, if there is one.
+func (g *generator) heedQuarantine(take func(steps ...string), d dice) {
+	denials := filter(g.terminal.alerts(), func(a alert) bool { return a.Kind == "denied" })
+	if len(denials) == 0 || g.team || g.partitioned {
+		return
+	}
+	take("bulkhead alerts show " + denials[d.IntN(len(denials))].ID)
+	take(g.only(len(g.adviceTo("quarantine")) > 0, "follow-advice quarantine 0")...)
+}

@@ -84,6 +84,9 @@ func generate(seed uint64, platform string) result {
 			}
 			weights = append(weights, a.weight*factor)
 		}
+		heeding := dice{rand.New(rand.NewPCG(seed, 15))}
+		g.heed(take, heeding)
+
 		draws := drawsPerStory
 		if g.slow {
 			draws = draws * 3 / 2
@@ -99,6 +102,7 @@ func generate(seed uint64, platform string) result {
 			if steps := a.draw(g); len(steps) > 0 {
 				g.met(a.name)
 				take(steps...)
+				g.heed(take, heeding)
 				if i++; i == freezeAt(seed) {
 					g.met("freeze-daemon")
 					take("freeze-daemon")
@@ -107,6 +111,7 @@ func generate(seed uint64, platform string) result {
 		}
 		g.conclude(take)
 		take(g.lastQuarantine()...)
+		g.heedQuarantine(take, heeding)
 	})
 }
 

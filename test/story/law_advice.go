@@ -6,6 +6,9 @@ import (
 	"strings"
 )
 
+// everydayVerbs are the commands whose results state the purpose of each command that they suggest.
+var everydayVerbs = []string{"protect", "status", "alerts", "alerts show", "exposure", "allow", "deny", "undo", "mode", "quarantine", "policy apply"}
+
 // adviceHolds is the part of law 15 about each command: the advice that it prints, and the advice that it follows.
 // The step follow-advice adds packets, lines of several commands, and restarts.
 func (k *checker) adviceHolds(t *turn) {
@@ -30,6 +33,17 @@ func (k *checker) adviceIsStated(t *turn, c *command) {
 		k.require(t, "subject", len(a.Calls) > 0 || a.Purpose != "allow" && a.Purpose != "deny", "%v names no call", a)
 		if c.verb == "protect" && a.Purpose == "allow" {
 			k.blockedCallsStandAlone(t, a)
+		}
+	}
+
+	if !slices.Contains(everydayVerbs, c.verb) {
+		return
+	}
+	for _, line := range commandsIn("", c.document()) {
+		words := advice{Command: line}.parts()[0]
+		if words != nil && !placeholder.MatchString(line) {
+			isStated := slices.ContainsFunc(list, func(a advice) bool { return a.has(parseCommand(words)) })
+			k.require(t, "unstated", isStated, "the result suggests %q, and no advice states its purpose; it has %v", line, list)
 		}
 	}
 }

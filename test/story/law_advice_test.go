@@ -168,6 +168,14 @@ func TestResultsStateTheirAdvice(t *testing.T) {
 		return fmt.Sprintf(`{"advice": [{"command": "bulkhead allow a1", "purpose": "allow", "calls": %s}]}`, toJSON(advised(calls...)))
 	}
 	for _, c := range []struct{ verb, result, want string }{
+		{"protect", `{"next": "bulkhead protect -n shop"}`, "unstated"},
+		{"protect", `{"next": "bulkhead protect -n shop", "advice": [{"command": "bulkhead protect -n ops", "purpose": "protect"}]}`, "unstated"},
+		{"protect", `{"next": "bulkhead protect default/shop-db", "advice": [{"command": "bulkhead protect shop/db", "purpose": "protect"}]}`, ""},
+		{"protect", `{"restarts": [{"command": "docker restart shop-db-1"}], "services": [{"next": "enforce"}]}`, ""},
+		{"explain", `{"remedy": "bulkhead allow shop/web shop/db 5432"}`, ""},
+		{"allow", `{"undo": "bulkhead undo 1700000000007", "advice": [{"command": "bulkhead undo 7", "purpose": "undo", "change": 1700000000007}]}`, ""},
+		{"alerts", `[{"advice": "a sentence", "details": {"commands": ["bulkhead alerts show a1"]}}]`, "unstated"},
+
 		{"status", `{"advice": [{"command": "bulkhead alerts", "purpose": "look"}]}`, "purpose"},
 		{"status", `{"advice": [{"command": "bulkhead exposure SERVICE", "purpose": "inspect"}]}`, "placeholder"},
 		{"protect", allowing(), "subject"},

@@ -53,7 +53,7 @@ func partNames(on []string) (names []string) {
 	for _, k := range policyKinds {
 		names = append(names, "policy "+k.name)
 	}
-	names = append(names, "keep-calling", "freeze-daemon", "attend", "unidentified")
+	names = append(names, "keep-calling", "freeze-daemon", "attend", "follow-advice", "unidentified")
 	return append(names, drawnActions()...)
 }
 
