@@ -68,6 +68,8 @@ type output struct {
 	Waits     []wait
 	Denials   []edge
 
+	WideQuestions []wideQuestion
+
 	Release releaseReport
 }
 
@@ -86,6 +88,7 @@ type edge struct {
 
 type protectStep struct {
 	Action, State, Undo, Patch, Delete string
+	Policies                           string // YAML
 	Services                           []string
 	Effect                             effect
 	Risks                              []string
@@ -100,6 +103,8 @@ type consequence struct {
 
 type question struct {
 	ID, Service, Answer string
+	Ports               string
+	Required            bool
 	Choices             []choice
 }
 
@@ -285,6 +290,8 @@ func (p *player) watchWrites(c *command, cmd *exec.Cmd) {
 		select {
 		case w := <-p.writes:
 			observe(w)
+		case do := <-p.interjections:
+			do()
 		case <-ended:
 			return
 		}

@@ -20,7 +20,7 @@ var laws = []law{
 	{"undo restores the matrix, and a following protect does not change that", (*checker).undoRestores},
 	{"exit code 0 means that every argument took effect; otherwise the output says what was applied", (*checker).successIsTrue},
 	{"every printed command runs as printed, and every printed name is accepted", (*checker).commandsRun},
-	{"following next ends, with all services enforced or with an open question", (*checker).denialsAreListed},
+	{"following next ends, with all services enforced or with an open question", (*checker).protectLeadsOn},
 	{"an observed call that nobody refused keeps passing through every event", (*checker).observedCallsPass},
 	{"a release that passes simulate --strict breaks no declared call, and opens nothing", (*checker).releaseIsSafe},
 	{"a confirmed change stays until another reverts it, or an alert says that it was lost", (*checker).changesStay},
@@ -182,10 +182,18 @@ func (k *checker) checkRound(t *turn, round int, ended bool) {
 	k.require(t, "says-why", waits || asks || patches || leftToOwner || lacksEvidence, "protect is not done, takes no step and waits for nothing; got %s", c.outcome())
 }
 
+// protectLeadsOn is the part of law 6 about each run.
+func (k *checker) protectLeadsOn(t *turn) {
+	k.denialsAreListed(t)
+	if t.verb == "protect" {
+		k.triesBeforeEnforcing(t, t.command.Steps)
+	}
+}
+
 // maxListed is the number of denials that protect lists for each client.
 const maxListed = 5
 
-// denialsAreListed is the part of law 6 about each run: a blocked call is an open question.
+// denialsAreListed requires that a blocked call is an open question.
 func (k *checker) denialsAreListed(t *turn) {
 	c := t.command
 	if c == nil || !c.plainProtect() || c.stdout == "" || len(c.args) > 0 || k.audited || len(k.blocked) > maxListed {

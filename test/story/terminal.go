@@ -12,15 +12,17 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// On a terminal, protect asks its questions itself, accepts little traffic, and orders its steps differently. It prints
-// no JSON there, so the laws see such a run as a command that says nothing about its effect.
+// On a terminal, protect asks for what a script gives as flags. It prints no JSON there, so the laws see such a run as a
+// command that says nothing about its effect. law_plan.go compares it with a script instead.
+
+var confirmation = regexp.MustCompile(`\[y/N.*\] $`)
 
 // prompts are the questions of protect, and what a user who agrees types. $1 is the first choice.
 var prompts = []struct {
 	pattern *regexp.Regexp
 	answer  string
 }{
-	{regexp.MustCompile(`\[y/N.*\] $`), "y"},
+	{confirmation, "y"},
 	{regexp.MustCompile(`\[L\]ater: $`), "a"},
 	{regexp.MustCompile(`\(called by .*\): $`), "outside"},
 	{regexp.MustCompile(`Type ([\w-]+).*: $`), "$1"},
@@ -32,6 +34,8 @@ type typist struct {
 	keyboard *os.File
 	prefers  string // among the choices of a question; with "", every answer is an empty line
 	answers  int
+
+	beforeConfirming func()
 }
 
 func (u *typist) Write(text []byte) (int, error) {
@@ -44,6 +48,9 @@ func (u *typist) Write(text []byte) (int, error) {
 			continue
 		}
 
+		if prompt.pattern == confirmation {
+			u.beforeConfirming()
+		}
 		answer := prompt.pattern.ReplaceAllString(found, prompt.answer)
 		if u.prefers == "" || prompt.answer == "$1" && mentions(found, u.prefers) {
 			answer = u.prefers
@@ -107,8 +114,12 @@ func (p *player) attendOnce(project, prefers string) *turn {
 	defer keyboard.Close()
 	defer tty.Close()
 
-	u := &typist{keyboard: keyboard, prefers: prefers}
+	// The script plans while the terminal waits for its first confirmation, so both start from the same state.
+	both := &twoWays{project: project, prefers: prefers}
+	p.interjections = make(chan func())
+	u := &typist{keyboard: keyboard, prefers: prefers, beforeConfirming: func() { p.interject(func() { p.planAsScript(both) }) }}
 	t := p.change("attend", func(t *turn) {
+		both.before = p.terminal.policySpecs()
 		t.command = p.executeWith([]string{"protect", "-n", project}, func(cmd *exec.Cmd) { cmd.Stdin, cmd.Stdout, cmd.Stderr = tty, u, u })
 		t.command.verb, t.command.stdout = "attend", u.screen.String()
 		p.note("  # %s", strings.ReplaceAll(strings.TrimSpace(u.screen.String()), "\n", "\n  # "))
@@ -119,7 +130,20 @@ func (p *player) attendOnce(project, prefers string) *turn {
 		clear(p.blocked)
 		clear(p.stoppedIn)
 	}
+	if prefers != "" {
+		p.compareWithScript(t, both)
+	}
 	return t
+}
+
+// interject lets the player do something while it waits for a command. It is called from the goroutine of the output.
+func (p *player) interject(do func()) {
+	done := make(chan struct{})
+	p.interjections <- func() {
+		defer close(done)
+		do()
+	}
+	<-done
 }
 
 // openingsAreShown requires that the screen names the services of each call that a run has opened.

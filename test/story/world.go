@@ -41,6 +41,8 @@ type world struct {
 	hosts   []*host
 	writes  chan write // of the running command; nil where a change is one transaction
 
+	interjections chan func() // what the user does elsewhere while a command waits at a prompt; nil without a terminal
+
 	routes   map[netip.AddrPort]bpfpath.Service // of the Services
 	backends []netip.Addr                       // to which connections may still be translated
 
