@@ -97,7 +97,7 @@ func (a advice) has(c *command) bool {
 }
 
 // advisedVerbs are the commands that a story runs as advice.
-var advisedVerbs = slices.Concat(followed, []string{"alerts ack", "alerts mute", "flows", "graph", "names", "policy get", "quarantine", "workloads"})
+var advisedVerbs = slices.Concat(followed, []string{"alerts ack", "alerts mute", "flows", "graph", "names", "policy generate", "policy get", "quarantine", "workloads"})
 
 // canFollow reports whether a story can run an advice, or imitate it. Other programs would act outside of the story.
 func (p *player) canFollow(a advice) bool {

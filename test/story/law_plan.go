@@ -21,29 +21,37 @@ type twoWays struct {
 	before, after policySpecs // around the run on the terminal
 }
 
-// policySpecs has the specs of some policies as JSON, by NAMESPACE/NAME. A shadow may have the name of an active policy.
+// policySpecs has the specs of some policies as JSON, by NAMESPACE/NAME. The name of a shadow ends in [shadowSuffix].
 type policySpecs map[string][]string
 
-func (specs policySpecs) add(text string) {
+const shadowSuffix = ".shadow"
+
+func (specs policySpecs) add(text string, isShadow bool) {
 	for document := range strings.SplitSeq(text, "\n---\n") {
 		var o struct {
 			Metadata struct{ Namespace, Name string }
-			Spec     any
+			Spec     object
 		}
 		must(yaml.Unmarshal([]byte(document), &o))
-		if key := o.Metadata.Namespace + "/" + o.Metadata.Name; o.Spec != nil {
+
+		key := o.Metadata.Namespace + "/" + o.Metadata.Name
+		if isShadow { // a plan lacks the marks that Kubernetes needs for it
+			delete(o.Spec, "mode")
+			key = strings.TrimSuffix(key, shadowSuffix) + shadowSuffix
+		}
+		if o.Spec != nil {
 			specs[key] = append(specs[key], string(toJSON(o.Spec)))
 		}
 	}
 }
 
 func (h *host) policySpecs() policySpecs {
-	var policies []struct{ YAML string }
+	var policies []struct{ Mode, YAML string }
 	h.get("/v1/policies", &policies)
 
 	specs := policySpecs{}
 	for _, p := range policies {
-		specs.add(p.YAML)
+		specs.add(p.YAML, p.Mode == "shadow")
 	}
 	return specs
 }
@@ -138,9 +146,8 @@ func (p *player) compareWithScript(t *turn, both *twoWays) {
 func (k *checker) takesScriptsSteps(t *turn, both *twoWays) {
 	planned, modes := policySpecs{}, maps.Clone(t.before.modes)
 	for _, step := range both.script.Steps {
-		// The owner of a policy has to apply its patch, whichever way protect runs.
-		if step.Patch == "" {
-			planned.add(step.Policies)
+		if !k.isOnlyPatch(step) {
+			planned.add(step.Policies, step.Action == "shadow" || step.Action == "try-narrow")
 		}
 		for _, name := range step.Services {
 			if s := k.named(name, ""); s != nil && (step.Action == "alert" || step.Action == "enforce") {
@@ -162,6 +169,11 @@ func (k *checker) takesScriptsSteps(t *turn, both *twoWays) {
 	for _, id := range slices.Sorted(maps.Keys(t.after.modes)) {
 		k.require(t, "terminal-mode", t.after.modes[id] == modes[id], "the terminal has left %s in mode %s, and a script in mode %s", id, t.after.modes[id], modes[id])
 	}
+}
+
+// isOnlyPatch reports whether a step narrows the policy of a chart, which only its owner can change.
+func (w *world) isOnlyPatch(step protectStep) bool {
+	return w.kubernetes && step.Action == "narrow" && strings.Contains(step.Policies, "-chart\n")
 }
 
 // keepsAnswers requires that the next run, which has no flag for them, asks none of the questions that were answered.

@@ -12,7 +12,7 @@ func policyText(name, direction string) string {
 func specsOf(texts ...string) policySpecs {
 	specs := policySpecs{}
 	for _, text := range texts {
-		specs.add(text)
+		specs.add(text, false)
 	}
 	return specs
 }

@@ -98,13 +98,11 @@ func (p *player) attend(args []string) {
 		p.checkLaw(2, func(k *checker) { k.openingsAreShown(t) })
 	}
 
-	script := p.execute("protect", "--dry-run", "--accept", "traffic", "-n", project)
+	script := p.execute(p.scriptFor(project)...)
 	p.checkLaw(6, func(k *checker) {
-		isLeft := func(s protectStep) bool {
-			return s.Action != "narrow" || !strings.Contains(t.command.stdout, "prints patches")
-		}
-		k.require(t, "asks-in-vain", !strings.Contains(t.command.stdout, "[y/N"), "the user has confirmed a change, and nothing has changed")
-		k.require(t, "terminal-ends-early", !slices.ContainsFunc(script.Steps, isLeft), "the terminal is done, but a script would go on:\n%s", planOf(script))
+		patches := filter(script.Steps, k.isOnlyPatch)
+		k.require(t, "asks-in-vain", strings.Count(t.command.stdout, "[y/N") <= len(patches), "the user has confirmed a change, and nothing has changed")
+		k.require(t, "terminal-ends-early", len(script.Steps) == len(patches), "the terminal is done, but a script would go on:\n%s", planOf(script))
 	})
 }
 
