@@ -87,6 +87,9 @@ func drawStory(seed uint64, platform string) (story, script) {
 			}
 			weights = append(weights, a.weight*factor)
 		}
+		heeding := dice{rand.New(rand.NewPCG(seed, 15))}
+		g.heed(take, heeding)
+
 		draws := drawsPerStory
 		if g.slow {
 			draws = draws * 3 / 2
@@ -102,6 +105,7 @@ func drawStory(seed uint64, platform string) (story, script) {
 			if steps := a.draw(g); len(steps) > 0 {
 				g.met(a.name)
 				take(steps...)
+				g.heed(take, heeding)
 				if i++; i == freezeAt(seed) {
 					g.met("freeze-daemon")
 					take("freeze-daemon")
@@ -110,6 +114,7 @@ func drawStory(seed uint64, platform string) (story, script) {
 		}
 		g.conclude(take)
 		take(g.lastQuarantine()...)
+		g.heedQuarantine(take, heeding)
 	}
 }
 
