@@ -97,8 +97,10 @@ func (d difference) joinsRows() bool {
 
 // setsNamespace reports whether a command gives one of some modes to a namespace of Kubernetes.
 func (c *command) setsNamespace(modes ...string) bool {
-	return c != nil && len(c.args) == 1 && c.project() != "" && slices.Contains(modes, c.mode()) && c.host.config["kubernetes"] != nil
+	return c != nil && len(c.args) == 1 && c.project() != "" && slices.Contains(modes, c.mode()) && c.isInKubernetes()
 }
+
+func (c *command) isInKubernetes() bool { return c.host.config["kubernetes"] != nil }
 
 // servicesOf returns the services of the steps of protect that have one of some actions.
 func (c *command) servicesOf(actions ...string) (services []string) {

@@ -32,7 +32,7 @@ var corrections = []*correction{
 	},
 	{
 		since: "v0.9.0", commands: "`protect --lookups`",
-		result: "The list stays in the policy `SERVICE-lookups`. v0.8.0 merged it into the service's policy.",
+		result: "The list stays in the policy `SERVICE-lookups` in Kubernetes, and if the service's policy may come from a file. `--out --take-over` also takes that policy over.",
 		leaves: otherPolicies,
 		explains: func(d difference) bool {
 			want, got := d.texts()
@@ -41,7 +41,7 @@ var corrections = []*correction{
 	},
 	{
 		since: "v0.9.0", commands: "`policy get`, `policy delete`",
-		result: "They find `SERVICE-lookups` also if v0.8.0 has merged that list.",
+		result: "They find `SERVICE-lookups` also if that list was merged into the service's policy.",
 		leaves: otherVerdicts,
 		explains: func(d difference) bool {
 			return d.in("policy get", "policy delete") && d.exits(exitError, 0) && strings.HasSuffix(d.previous.subject(), "-lookups")
@@ -52,7 +52,7 @@ var corrections = []*correction{
 		result: "Replacing a service's policy by a file without `--prune` keeps what `protect --lookups` or `--close-node` has restricted. Deleting that policy leaves `SERVICE-lookups`.",
 		leaves: otherVerdicts,
 		explains: func(d difference) bool {
-			if !d.in("policy apply", "policy delete") || d.previous.has("--prune") {
+			if !d.in("policy apply", "policy delete") || d.previous.has("--prune") || d.current.code != 0 {
 				return false
 			}
 			want, got := d.texts()
@@ -108,8 +108,10 @@ var corrections = []*correction{
 	},
 	{
 		since: "v0.9.0", commands: "`status`, `alerts`",
-		result:   "As before v0.8.0, `expiring` lists the quarantines of users, and the alert of one has a response with `quarantineUntil`.",
-		explains: func(d difference) bool { return d.added("[].details.responses")["quarantineUntil"] != nil },
+		result: "As before v0.8.0, `expiring` lists the quarantines of users, and the alert of one has a response with `quarantineUntil`.",
+		explains: func(d difference) bool {
+			return d.added("[].details.responses") != nil && strings.Contains(d.current.stdout, `"quarantineUntil"`)
+		},
 	},
 	{
 		since: "v0.9.0", commands: "selectors, modes",
@@ -182,6 +184,15 @@ var corrections = []*correction{
 		explains: func(d difference) bool { return d.added(".steps[].rules")["reason"] == "api-server-agent" },
 	},
 	{
+		since: "v0.8.0", commands: "`protect --lookups`",
+		result: "On a host, it merges the list into a policy that only commands have written, instead of keeping `SERVICE-lookups`.",
+		leaves: otherPolicies,
+		explains: func(d difference) bool {
+			want, got := d.texts()
+			return d.in("protect") && d.subject == ".steps[].policies[].metadata.name" && want == got+"-lookups" && !d.current.isInKubernetes()
+		},
+	},
+	{
 		since: "v0.8.0", commands: "`alerts quarantine`",
 		result:   "The quarantine also blocks DNS lookups.",
 		explains: func(d difference) bool { return d.in("alerts quarantine") && d.deniesLookup() },
@@ -231,8 +242,11 @@ var corrections = []*correction{
 	},
 	{
 		since: "v0.8.0", commands: "`alerts`",
-		result:   "It lists an alert of the kind `emergency` while the emergency switch is on.",
-		explains: func(d difference) bool { return d.in("alerts") && d.added("")["kind"] == "emergency" },
+		result: "It lists an alert of the kind `emergency` while the emergency switch is on.",
+		explains: func(d difference) bool {
+			acksOneMore := d.in("alerts ack") && len(d.current.args) > len(d.previous.args) && strings.Contains(d.current.stdout, `"staysOpen"`)
+			return d.in("alerts") && d.added("")["kind"] == "emergency" || acksOneMore && d.isOfJSON()
+		},
 	},
 	{
 		since: "v0.8.0", commands: "`flows`",
