@@ -69,7 +69,7 @@ func Describe(c api.Consequence, show func(string) string) string {
 	case api.ConsequenceEndsIsolation, api.ConsequenceOpensLookups, api.ConsequenceOpensNode:
 		return "open " + Side(c, show)
 	case api.ConsequenceClosesNode:
-		return "close " + service + " to its node"
+		return "close " + service + " to its " + show(identity.Node.String())
 	case api.ConsequenceRestrictsLookups:
 		return "restrict the lookups of " + service
 	}
@@ -91,7 +91,7 @@ func Side(c api.Consequence, show func(string) string) string {
 	case c.Kind == api.ConsequenceOpensLookups:
 		return "the lookups of " + show(c.Service)
 	case c.Kind == api.ConsequenceOpensNode:
-		return "the node's access to " + show(c.Service)
+		return "the " + show(identity.Node.String()) + "'s access to " + show(c.Service)
 	}
 	return c.Direction + " of " + show(c.Service)
 }
@@ -109,7 +109,7 @@ func OpeningWarnings(list []api.Consequence, view *identity.View) (warnings, enf
 		if outcomes[c.Kind] == "" || len(warnings) >= change.MaxWarnings {
 			continue
 		}
-		side := Side(c, words.Name)
+		side := Side(c, words.End)
 		warnings = append(warnings, side+outcomes[c.Kind])
 		if !c.Latent {
 			enforced = append(enforced, side)

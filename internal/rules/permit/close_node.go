@@ -11,8 +11,9 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// ErrOpenNode means that a call from a workload's own node stops only once a policy has allowNode: false.
-var ErrOpenNode = errors.New("a node may call its own workloads until a policy has allowNode: false")
+// ErrOpenNode means that a call from a workload's own node stops only once a policy has allowNode: false. Its text
+// ends a sentence in the words of the platform.
+var ErrOpenNode = errors.New("until a policy has allowNode: false")
 
 // NodeCall returns the call from a service's own node, or from all nodes, to one of its ports.
 func NodeCall(view *identity.View, server *identity.Workload, port identity.ContainerPort, fromAll bool) Call {

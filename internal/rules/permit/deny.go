@@ -135,7 +135,9 @@ func (w *Writer) addDeny(s *side, name string) error {
 	}
 	err := w.adopt(s, w.withRule(w.separate(s, name, priority), s, policy.ActionDeny), denied)
 	if errors.Is(err, ErrOpenNode) {
-		return command.Errorf("%w; to write that: %s", err, command.CloseNode(w.nameOf(s.subject)))
+		words := w.universe.Words
+		return command.Errorf("a %s may call its own %s %w; to write that: %s",
+			words.Node(), words.Choose("workloads", "containers"), err, command.CloseNode(w.nameOf(s.subject)))
 	}
 	return err
 }

@@ -115,7 +115,8 @@ func (w *Writer) addToList(client *identity.Workload, pattern string) error {
 	if len(own) > 0 {
 		p = own[0]
 	} else if p = w.newList(client, before); p == nil {
-		return fmt.Errorf("only some workloads of %s are restricted; add the name to spec.lookups.names of their policy", w.nameOf(client))
+		return fmt.Errorf("only some %ss of %s are restricted; add the name to spec.lookups.names of their policy",
+			w.universe.Words.Pod(), w.nameOf(client))
 	}
 
 	next := withRefusals(*p, func(refused []string) []string { return withoutIncluded(refused, pattern) })
