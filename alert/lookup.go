@@ -68,7 +68,7 @@ func (l Lookup) Alert(node string) Alert {
 		a.Server.Name = l.Name
 		a.Reason = fmt.Sprintf("%s looks up %s, which policy denies: %s", client, l.Name, outcome)
 		if l.Rule != "" {
-			explain := a.Suggest(command.Explain(a.LookupCall().Shown(a.show)), advice.Inspect)
+			explain := a.Suggest(command.Explain(a.lookup().Shown(a.show)), advice.Inspect)
 			a.Advice = fmt.Sprintf("if this is expected, first edit the rule %s, which denies calls to it; details: %s", a.policyName(l.Rule), explain)
 			break
 		}
@@ -82,16 +82,24 @@ func (l Lookup) Alert(node string) Alert {
 
 // adviseLookup suggests allowing only the lookup, because nothing shows the port of the call that would follow.
 func (a *Alert) adviseLookup() {
-	lookup := a.LookupCall()
+	lookup := a.lookup()
 	allow := command.Allow(lookup.Shown(a.show)).String()
 	call := advice.Call{Client: lookup.Client, Server: lookup.Server, Protocol: lookup.Protocol}
 	a.addAdvice(advice.Advice{Command: allow, Purpose: advice.Allow, Calls: []advice.Call{call}})
 	a.Advice = "if this is expected: " + allow + "; if policy also denies the call that follows, that raises an alert with its port"
 }
 
-// LookupCall returns the lookup in an alert of kind [DeniedLookup]. It has no port, because the call was never made.
+// lookup returns the lookup in an alert of kind [DeniedLookup].
+func (a *Alert) lookup() command.Call { return command.Lookup(a.Client.Service, a.Server.Name) }
+
+// LookupCall returns the call that most likely follows the lookup in an alert of kind [DeniedLookup]: HTTPS for a host,
+// and nothing but the lookup for a service record or a reverse name.
 func (a *Alert) LookupCall() command.Call {
-	return command.Lookup(a.Client.Service, a.Server.Name)
+	call := a.lookup()
+	if isHost := !strings.Contains("."+call.Server, "._") && !strings.HasSuffix(call.Server, ".arpa"); isHost {
+		call.Protocol, call.Port = "TCP", 443
+	}
+	return call
 }
 
 // lookupSubject returns the name that an alert about a lookup can allow, or "".

@@ -118,7 +118,7 @@ func (a *Alert) currentCommands() (out []string) {
 		if !slices.ContainsFunc(a.Details.Advice, func(x advice.Advice) bool { return x.Purpose == advice.Allow }) {
 			return nil
 		}
-		return command.Collect(nil, command.Allow(a.LookupCall()))
+		return command.Collect(nil, command.Allow(a.lookup()))
 	}
 
 	r := a.currentRemedy()

@@ -7,12 +7,12 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 )
 
-// ShownChange returns a change whose services and workloads have the names that the platform uses.
+// ShownChange returns a change whose services, workloads and policies have the names that the platform uses.
 func ShownChange(p Platform, c api.RecordedChange) api.RecordedChange {
 	c.Edits = slices.Clone(c.Edits)
 	for i := range c.Edits {
 		e := &c.Edits[i]
-		if e.Kind == api.EditMode && e.Name != "" || e.Kind == api.EditQuarantine {
+		if e.Namespace != "" && e.Name != "" {
 			e.Namespace, e.Name = "", p.Name(e.Namespace+"/"+e.Name)
 		}
 	}

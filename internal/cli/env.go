@@ -60,7 +60,7 @@ type Env struct {
 	// commands maps the name of a command, such as "status", to the text that replaces "bulkhead status" in messages.
 	// It is nil if they need no change. See adaptSuggestions.
 	commands map[string]string
-	everyday *everyday // nil for other commands
+	brief    bool // see [Env.Everyday]
 
 	command   string // path of the running command, such as "bulkhead policy lint"
 	StdinArgs string // arguments that make the command read stdin, for hints; empty means "-f -"

@@ -107,7 +107,7 @@ func (env *Env) Table(header string, rows [][]string) {
 			if i < len(names) && slices.Contains(serviceColumns, names[i]) {
 				cell = env.Show(cell)
 			}
-			shown[r] = append(shown[r], env.translate(quote.Text(cell))) // before the columns are aligned
+			shown[r] = append(shown[r], cell)
 		}
 	}
 	v := View{Printer: terminal.Printer{W: env.Out, Color: env.Color}, wide: env.Output == "wide"}

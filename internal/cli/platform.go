@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/directory"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 	"github.com/bulkhead-firewall/bulkhead/policy"
@@ -93,22 +92,11 @@ func (p Platform) End(stored string) string {
 	return p.Name(stored)
 }
 
-// Change returns a recorded change whose services, workloads and policies have the names of [Platform.Name].
-func (p Platform) Change(c api.RecordedChange) api.RecordedChange {
-	c.Edits = slices.Clone(c.Edits)
-	for i, e := range c.Edits {
-		if e.Namespace != "" && e.Name != "" {
-			c.Edits[i].Namespace, c.Edits[i].Name = "", p.Name(e.Namespace+"/"+e.Name)
-		}
-	}
-	return c
-}
-
 // Invoked returns one of Bulkhead's own commands or sentences, in which each command begins as this invocation did, such
 // as with "kubectl bulkhead". It must not be given a user's text.
 func (p Platform) Invoked(text string) string {
 	if p.env == nil {
 		return text
 	}
-	return p.env.withProgram(text)
+	return p.env.Suggest(text)
 }

@@ -58,14 +58,10 @@ func inheritsNamespace(c *cobra.Command) bool {
 }
 
 // rewrites reports whether [Env.Suggest] can change a text.
-func (env *Env) rewrites() bool { return env.commands != nil || env.everyday != nil }
+func (env *Env) rewrites() bool { return env.commands != nil }
 
-// Suggest returns a text in which the suggested commands begin as this invocation did. It also translates the text of an
-// everyday command.
-func (env *Env) Suggest(text string) string { return env.withProgram(env.translate(text)) }
-
-// withProgram returns a text in which the suggested commands begin as this invocation did.
-func (env *Env) withProgram(text string) string {
+// Suggest returns a text in which the suggested commands begin as this invocation did.
+func (env *Env) Suggest(text string) string {
 	return suggestion.ReplaceAllStringFunc(text, func(match string) string {
 		if m := suggestion.FindStringSubmatch(match); env.commands[m[2]] != "" {
 			start := env.commands[m[2]]

@@ -99,10 +99,3 @@ func TerminalWidth(stream any) int {
 	}
 	return width
 }
-
-// View returns the view of a standard stream, for a command that prints its text without [Render].
-func (env *Env) View(w io.Writer) View {
-	v := env.view(w)
-	v.Color = v.Color || w == env.Out && env.Color
-	return v
-}

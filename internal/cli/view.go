@@ -29,14 +29,15 @@ func NewView(w io.Writer, p Platform, details bool) View {
 	return View{Printer: terminal.Printer{W: w}, Platform: p, details: details}
 }
 
-// view returns the view of one of the standard streams.
-func (env *Env) view(w io.Writer) View {
+// View returns the view of a standard stream. An everyday command uses [Render] instead.
+func (env *Env) View(w io.Writer) View {
+	isColoredOutput := w == env.Out && env.Color // also while --watch collects the output in a buffer
 	if rewriting, ok := w.(suggestionWriter); ok {
 		w = rewriting.Writer
 	}
-	v := NewView(w, env.Platform(), !env.Brief())
+	v := NewView(w, env.Platform(), !env.brief)
 	v.Columns = TerminalWidth(w)
-	v.Color = hasColor(w)
+	v.Color = isColoredOutput || hasColor(w)
 	v.wide = env.Output == "wide"
 	return v
 }
@@ -63,8 +64,7 @@ func RenderPart[R any](env *Env, w io.Writer, result R, print func(View, R)) err
 	}
 	escapeControls(&decoded)
 
-	v := env.view(w)
-	v.Color = v.Color || w == env.Out && env.Color // also while --watch collects the output in a buffer
+	v := env.View(w)
 	out := &firstError{Writer: v.W}
 	v.W = out
 	print(v, decoded)

@@ -30,7 +30,7 @@ func TestRender(t *testing.T) {
 			var out strings.Builder
 			env := NewEnv(nil, &out, &out)
 			env.Output = c.output
-			env.everyday = &everyday{brief: c.brief}
+			env.brief = c.brief
 			env.commands = map[string]string{"status": "kubectl bulkhead status"}
 
 			err := Render(env, result{Message: message + "\x1b", Secret: "not in the JSON"}, printResult)

@@ -229,7 +229,8 @@ func TestProtectRestrictsLookups(t *testing.T) {
 	s.run(0, "bulkhead review", "denied  shop/db → new.partner.example lookup")
 	s.run(0, "bulkhead status --details", " lookup")
 	id := regexp.MustCompile(`"id": ?"(\w+)"`).FindStringSubmatch(alerts)[1]
-	s.run(0, "bulkhead allow "+id+" new.partner.example", "this allows no connection")
+	s.run(0, "bulkhead allow "+id+" new.partner.example --dry-run", "443 is assumed", "TCP/443")
+	s.run(0, regexp.MustCompile(`bulkhead allow \S+ new.partner.example lookup`).FindString(alerts))
 	s.resolves("new.partner.example", true)
 	s.run(3, "bulkhead explain shop/db new.partner.example 443")
 	s.run(1, fmt.Sprintf("nsenter --net=%s timeout 2 bash -c '</dev/tcp/%s/8443' || exit 1", s.db, vendorAddr))

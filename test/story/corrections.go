@@ -76,16 +76,8 @@ var corrections = []*correction{
 		},
 	},
 	{
-		since: "v0.9.0", commands: "`allow` of an alert",
-		result: "For a denied lookup, it allows only the lookup, and no longer TCP port 443. The call that follows raises its own alert.",
-		leaves: otherVerdicts,
-		explains: func(d difference) bool {
-			return d.in("allow", "alerts allow") && d.subject != ofExitCode && slices.ContainsFunc(d.current.Subjects, isName)
-		},
-	},
-	{
 		since: "v0.9.0", commands: "`review`, `protect`",
-		result: "A denied lookup has a `rule` only if a Deny rule covers every port.",
+		result: "A denied lookup has a `rule` only if a Deny rule covers every port. The commands for it no longer guess the port 443.",
 		explains: func(d difference) bool {
 			lacksRule := d.in("review", "protect") && strings.HasSuffix(d.subject, "[].rule") && d.got == nil
 			return lacksRule && strings.Contains(d.current.stdout, `"lookup"`)

@@ -127,7 +127,7 @@ func printOpening(v cli.View, o opening, at func(time.Time) string, node string)
 
 // changeText returns a text such as "admin set mode alert (change 7)".
 func changeText(v cli.View, c past.Change, node string) string {
-	text := history.DescribeChange(v.Change(c))
+	text := history.DescribeChange(cli.ShownChange(v.Platform, c))
 	if len(c.Edits) > 0 && c.Who != "" && c.Number != 0 {
 		e := c.Edits[0]
 		isOther := func(o api.RecordedEdit) bool {

@@ -37,7 +37,7 @@ func printRecords(v cli.View, r PastExposureResult) {
 			}
 		}
 		for _, c := range s.Changes {
-			changes = append(changes, []string{name, cli.Date(c.Time), gainsText(v, c.Widened), history.DescribeChange(v.Change(c))})
+			changes = append(changes, []string{name, cli.Date(c.Time), gainsText(v, c.Widened), history.DescribeChange(cli.ShownChange(v.Platform, c))})
 		}
 		for _, c := range s.Callers {
 			callers = append(callers, callerRow(v, name, c))

@@ -239,13 +239,14 @@ func isUnknownPod(b *patch.Builder, end string, at time.Time) bool {
 }
 
 // patchLookup decides the name in an alert about a lookup. The call that would have followed was never made, so its port
-// is unknown, and it gets no rule.
+// is a guess, which the patch states. The alert therefore suggests another command, which allows only the lookup.
 func patchLookup(b *patch.Builder, r *api.PatchRequest, a *alert.Alert) {
 	call := api.Call{Connection: api.Connection{Client: a.Client.Service, Server: a.Server.Name, Protocol: api.ProtocolLookup}}
-	if !r.Deny {
-		next := command.Call{Client: a.Client.Service, Server: a.Server.Name, UnknownPort: true}
-		b.Notef("a lookup shows no port, so this allows no connection; to allow the call too: %s",
-			command.Allow(next.Shown(directory.WordsOf(b.Writer.View).Name)))
+	if guess := a.LookupCall(); guess.Port != 0 && !r.Deny {
+		call.Protocol, call.Port = guess.Protocol, guess.Port
+		guess.UnknownPort = true
+		other := command.Allow(guess.Shown(directory.WordsOf(b.Writer.View).Name))
+		b.Notef("a lookup shows no port, so %d is assumed; for another: %s", guess.Port, other)
 	}
 	if err := b.DecideNamed(call); err != nil {
 		b.Obstaclef("%s: %v", a.Server.Name, err)
