@@ -129,6 +129,9 @@ func (w *world) isAbout(a advice, end string) bool {
 func init() {
 	// Follow the Nth advice with this purpose of the latest command, and try its effect with packets.
 	actions["follow-advice"] = &action{name: "follow-advice", args: strings.Join(purposes, "|") + " N", take: (*player).followAdvice}
+
+	// Show the Nth latest alert about a denial. Its ID differs each time that a story is played.
+	actions["show-alert"] = &action{name: "show-alert", args: "N", take: (*player).showAlert}
 }
 
 func (p *player) followAdvice(args []string) {
@@ -283,13 +286,14 @@ func (g *generator) heed(take func(steps ...string), d dice) {
 	}
 	if d.chance(0.25) {
 		project := g.running()[d.IntN(len(g.running()))].project
-		take(g.command(project, "%s", d.pick("status", "alerts", "alerts", "exposure", "protect --dry-run"+g.out())))
+		ask := g.command(project, "%s", d.pick("status", "alerts", "exposure", "protect --dry-run"+g.out()))
+		take(d.pick(append(g.only(!g.team, "show-alert 0"), ask, ask)...))
 	}
 
 	// Each purpose is equally likely, however often an output repeats it. A quarantine is left to the end of the story.
 	for range 3 {
 		offered := filter(purposes, func(purpose string) bool { return purpose != "quarantine" && len(g.adviceTo(purpose)) > 0 })
-		if len(offered) == 0 || d.chance(0.5) {
+		if len(offered) == 0 || d.chance(0.35) {
 			return
 		}
 		purpose := d.pick(offered...)
@@ -300,10 +304,15 @@ func (g *generator) heed(take func(steps ...string), d dice) {
 
 // heedQuarantine follows the advice of an alert to quarantine a service, if there is one.
 func (g *generator) heedQuarantine(take func(steps ...string), d dice) {
-	denials := filter(g.terminal.alerts(), func(a alert) bool { return a.Kind == "denied" })
-	if len(denials) == 0 || g.team || g.partitioned {
-		return
+	if !g.team && !g.partitioned {
+		take(fmt.Sprint("show-alert ", d.IntN(4)))
+		take(g.only(len(g.adviceTo("quarantine")) > 0, "follow-advice quarantine 0")...)
 	}
-	take("bulkhead alerts show " + denials[d.IntN(len(denials))].ID)
-	take(g.only(len(g.adviceTo("quarantine")) > 0, "follow-advice quarantine 0")...)
+}
+
+func (p *player) showAlert(args []string) {
+	n, _ := parsePorts(args[0])
+	if list := filter(p.terminal.alerts(), func(a alert) bool { return a.Kind == "denied" }); len(list) > 0 {
+		p.run([]string{"alerts", "show", list[len(list)-1-n%len(list)].ID}, false)
+	}
 }
