@@ -103,7 +103,10 @@ func (a *app) withdraw(ctx context.Context, req api.ReviewRequest, edges []api.H
 			a.Warn("an undo would restore the rules, but keep the refusal: %s", quote.Text(err.Error()))
 		}
 	}
-	return p.Edits, a.Suggest(result.Undo)
+	if list := a.UndoAdvice(result); len(list) > 0 {
+		undo = list[0].Command
+	}
+	return p.Edits, undo
 }
 
 func (a *app) printWithdrawn(edits []api.PolicyText, undo string) {
