@@ -8,7 +8,6 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/directory"
-	"github.com/bulkhead-firewall/bulkhead/internal/rules/proposal"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -133,23 +132,6 @@ func (env *Env) ShowEdge(e api.Edge) api.Edge {
 	e.Client = env.Show(e.Client)
 	e.Server = env.Show(e.Server)
 	return e
-}
-
-// ShowRules returns a copy of proposed rules with display names.
-func (env *Env) ShowRules(rules []api.ProposedRule) []api.ProposedRule {
-	out := slices.Clone(rules)
-	for i := range out {
-		out[i] = proposal.Shown(out[i], env.Show)
-	}
-	return out
-}
-
-// ShowPeer returns the display names of a peer and of its exceptions.
-func (env *Env) ShowPeer(peer string, except []string, display api.DisplayNames) (string, []string) {
-	if display.Except == nil {
-		display.Except = env.ShowAll(except)
-	}
-	return env.showOr(display.Peer, peer), display.Except
 }
 
 // showOr returns the display name that a response has for a name, or else looks it up.

@@ -60,7 +60,7 @@ func TestDetailsLiftTheLimitOfAnEffect(t *testing.T) {
 
 		got := out.String()
 		hasRemarks := strings.Contains(got, "more changes than one preview") && strings.Contains(got, "cluster-wide policies")
-		if strings.Count(got, "Would allow: ") != want || !hasRemarks || strings.Contains(got, "and 3"+OmissionNote) == details {
+		if strings.Count(got, "Would allow: ") != want || !hasRemarks || strings.Contains(got, "and 3 more") == details {
 			t.Errorf("details is %t: want %d gains, both remarks, and a note only if some are omitted:\n%s", details, want, got)
 		}
 	}
