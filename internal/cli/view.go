@@ -100,7 +100,7 @@ func (v View) Omitted(indent string, n int) {
 // CountDetails is like [View.Omitted] for a list of which no item may be visible. label names the items.
 func (v View) CountDetails(label string, n int) {
 	if n > 0 && !v.details {
-		v.Line("%s%d; --details lists them", label, n)
+		v.Line("%s%d more; --details lists them", label, n)
 	}
 }
 

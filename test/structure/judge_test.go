@@ -27,17 +27,19 @@ func TestBreaksDecideNothing(t *testing.T) {
 	const prints = "prints them"
 	const pattern = `(\w\w|[^a])\.Breaks\b[^(]` // a.Breaks is the field of an alert
 	requireReasons(t, pattern, map[string]string{
-		"internal/model/impact/":                       "computes them",
-		"internal/node/features/shadow/promotion.go":   "lists the calls that the evidence of a shadow contradicts; the judge follows",
-		"internal/node/serve/query/change.go":          prints,
-		"internal/node/serve/webhook/warnings.go":      prints,
-		"internal/cli/preview.go":                      prints,
-		"internal/cli/changecmd/allow_run.go":          prints,
-		"internal/cli/changecmd/change.go":             prints,
-		"internal/cli/changecmd/mode.go":               prints,
-		"internal/cli/changecmd/prompts.go":            prints,
-		"internal/cli/alertcmd/alerts_other_breaks.go": prints,
-		"internal/cli/policycmd/simulate.go":           "reports on them, and changes nothing",
+		"internal/model/impact/":                     "computes them",
+		"internal/model/rollout/remedies.go":         "looks up the rule that breaks a call, after the judge has held the step",
+		"internal/node/features/shadow/promotion.go": "lists the calls that the evidence of a shadow contradicts; the judge follows",
+		"internal/node/serve/query/change.go":        prints,
+		"internal/node/serve/webhook/warnings.go":    prints,
+		"internal/cli/preview.go":                    prints,
+		"internal/cli/changecmd/allow_run.go":        prints,
+		"internal/cli/changecmd/change.go":           prints,
+		"internal/cli/changecmd/mode.go":             prints,
+		"internal/cli/changecmd/allow_print.go":      prints,
+		"internal/cli/changecmd/change_print.go":     prints,
+		"internal/cli/alertcmd/show_effects.go":      prints,
+		"internal/cli/policycmd/simulate.go":         "reports on them, and changes nothing",
 	})
 }
 

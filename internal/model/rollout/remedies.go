@@ -15,8 +15,8 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// blockerFor returns the reason and the remedies for a consequence that holds back a service of a step.
-func (r *Run) blockerFor(step *Step, service string, c api.Consequence) Blocker {
+// blockerFor returns the reason and the remedies for a consequence in the preview of a step that holds back a service.
+func (r *Run) blockerFor(step *Step, p *api.Preview, service string, c api.Consequence) Blocker {
 	f := r.Facts
 	would := impact.Describe(c, f.Words.End)
 	b := Blocker{Reason: "the change would also " + would}
@@ -26,7 +26,7 @@ func (r *Run) blockerFor(step *Step, service string, c api.Consequence) Blocker 
 		if step.Action == Narrow {
 			c.Cause = "only the wider rules allow it"
 		}
-		return Blocker{Risk: RiskBreaks, Reason: "the change would " + would + ": " + c.Cause, Remedies: r.breakRemedies(step, *c.Call), Edge: *c.Call}
+		return Blocker{Risk: RiskBreaks, Reason: "the change would " + would + ": " + c.Cause, Remedies: r.breakRemedies(step, p, *c.Call), Edge: *c.Call}
 	case breaksPlanned:
 		b = Blocker{Risk: RiskBreaks, Reason: "the change would " + would + ": " + c.Cause}
 		if r.Opts.Out != "" { // a preview has only the files of its step
@@ -65,8 +65,11 @@ func (r *Run) blockerFor(step *Step, service string, c api.Consequence) Blocker 
 }
 
 // breakRemedies returns the commands that keep a step from breaking a call.
-func (r *Run) breakRemedies(step *Step, e api.Edge) Remedies {
+func (r *Run) breakRemedies(step *Step, p *api.Preview, e api.Edge) Remedies {
 	f := r.Facts
+	hasDenyRule := slices.ContainsFunc(slices.Concat(p.Breaks, p.Denies), func(row api.PreviewRow) bool {
+		return SameEdge(row.Edge, e) && row.Rule != ""
+	})
 	e = apirow.ByName(e)
 	for _, known := range slices.Concat(f.Review.Held, f.Review.Alerted, f.Review.Denied) {
 		known = byName(known)
@@ -79,8 +82,12 @@ func (r *Run) breakRemedies(step *Step, e api.Edge) Remedies {
 	switch {
 	case step.Action == Revise || step.Action == Prune: // the rule that it removes allows the call, so "allow" adds none
 		return Remedies{}
+	case f.Team && hasDenyRule:
+		return Remedies{}
 	case f.Team: // it cannot record a refusal
 		return remedies(allow)
+	case hasDenyRule: // no command overrides that
+		return remedies(deny)
 	}
 	return remedies(allow, deny)
 }
