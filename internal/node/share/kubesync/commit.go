@@ -1,6 +1,8 @@
 package kubesync
 
 import (
+	"maps"
+	"strings"
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/store"
@@ -22,7 +24,8 @@ const (
 )
 
 // commits decides which queued objects wait for the rest of a commit. Each source has its own wait, which begins when it
-// takes something from a policy. The writes of others neither end nor extend it, and do not wait for it.
+// takes something from a policy. The writes of others do not extend it, and do not wait for it. They end it only if they
+// take something that it may have gained.
 type commits struct {
 	sources map[string]string    // the controller that last wrote each policy and Namespace, by objectKey
 	began   map[string]time.Time // when the wait of a source began
@@ -76,13 +79,18 @@ func (c *commits) take(queue map[string]*live.Object, now time.Time, losesPart f
 		}
 	}
 
+	due := func(source string) time.Time {
+		return now.Add(min(commitPause-now.Sub(lastWrite[source]), maxCommitWait-now.Sub(began[source])))
+	}
+	maps.DeleteFunc(began, func(source string, _ time.Time) bool { return !due(source).After(now) })
+	for source := overtaken(queue, began, losesPart); source != ""; source = overtaken(queue, began, losesPart) {
+		delete(began, source)
+	}
+
 	b := batch{objects: map[string]*live.Object{}}
-	for source, since := range began {
-		left := min(commitPause-now.Sub(lastWrite[source]), maxCommitWait-now.Sub(since))
-		if left <= 0 {
-			delete(began, source)
-		} else if due := now.Add(left); b.next.IsZero() || due.Before(b.next) {
-			b.next = due
+	for source := range began {
+		if b.next.IsZero() || due(source).Before(b.next) {
+			b.next = due(source)
 		}
 	}
 
@@ -98,6 +106,38 @@ func (c *commits) take(queue map[string]*live.Object, now time.Time, losesPart f
 	c.began = began
 	clear(c.ended)
 	return b
+}
+
+// overtaken returns a waiting source that a loss would overtake, or "". A rule may have moved from the object that is due to
+// one of that source, if both can select the same pod.
+func overtaken(queue map[string]*live.Object, waiting map[string]time.Time, losesPart func(*live.Object) bool) string {
+	if len(waiting) == 0 {
+		return ""
+	}
+	losing := map[string]bool{} // by namespace, which is empty for the cluster
+	for key, o := range queue {
+		if o == nil || waiting[o.Source].IsZero() && losesPart(o) {
+			losing[namespaceIn(key)] = true
+		}
+	}
+
+	for key, o := range queue {
+		namespace := namespaceIn(key)
+		overlaps := losing[""] || losing[namespace] || namespace == "" && len(losing) > 0
+		if overlaps && o != nil && !waiting[o.Source].IsZero() {
+			return o.Source
+		}
+	}
+	return ""
+}
+
+// namespaceIn returns the namespace in an [objectKey], which is a Namespace's own name, or "" for another cluster-wide object.
+func namespaceIn(key string) string {
+	kind, rest, _ := strings.Cut(key, "/")
+	if namespace, _, isNamespaced := strings.Cut(rest, "/"); isNamespaced || kind == string(live.Namespaces) {
+		return namespace
+	}
+	return ""
 }
 
 // losesPart reports whether an object changes an active policy by more than further rules or a stricter mode.

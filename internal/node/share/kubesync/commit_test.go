@@ -2,7 +2,7 @@ package kubesync
 
 import (
 	"fmt"
-	"maps"
+	"path"
 	"slices"
 	"strings"
 	"testing"
@@ -17,6 +17,9 @@ type write struct {
 	source, name string
 	how          string // "narrows", "adds", "deletes" or "lists"
 }
+
+// namespaces has the namespace of each object. The others are cluster-wide.
+var namespaces = map[string]string{"a": "shop", "b": "shop", "c": "shop", "s": "shop", "u": "ops", "x": "blog"}
 
 // batchesOf returns the second and the objects of each batch that some writes cause.
 func batchesOf(writes []write) string {
@@ -40,8 +43,9 @@ func batchesOf(writes []write) string {
 			case "lists":
 				o.Seen = time.Time{}
 			}
-			c.note(w.name, o, queue[w.name])
-			queue[w.name] = o
+			key := objectKey(live.Policies, namespaces[w.name], w.name)
+			c.note(key, o, queue[key])
+			queue[key] = o
 			isDue = true
 		}
 		if !isDue {
@@ -50,8 +54,12 @@ func batchesOf(writes []write) string {
 
 		b := c.take(queue, now, losesPart)
 		next = b.next
-		if len(b.objects) > 0 {
-			batches = append(batches, fmt.Sprint(second, slices.Sorted(maps.Keys(b.objects))))
+		var names []string
+		for key := range b.objects {
+			names = append(names, path.Base(key))
+		}
+		if slices.Sort(names); len(names) > 0 {
+			batches = append(batches, fmt.Sprint(second, names))
 		}
 	}
 	return strings.Join(batches, ", ")
@@ -79,6 +87,11 @@ func TestCommitWaitsPerSource(t *testing.T) {
 		{"a user deletes", []write{{0, "", "u", "adds"}, narrows, {2, "", "u", "deletes"}}, "0 [u], 2 [u], 3 [a]"},
 		{"the source deletes", []write{{0, "shop", "c", "lists"}, narrows, {2, "", "c", "deletes"}}, "0 [c], 2 [a c]"},
 		{"a user edits what waits", []write{narrows, {1, "shop", "b", "adds"}, {2, "", "a", "adds"}}, "2 [a b]"},
+		{"a user adds nearby", []write{narrows, {2, "", "s", "adds"}}, "2 [s], 3 [a]"},
+		{"a user narrows nearby", []write{narrows, {2, "", "s", "narrows"}}, "2 [a s]"},
+		{"a user deletes nearby", []write{{0, "", "s", "adds"}, narrows, {2, "", "s", "deletes"}}, "0 [s], 2 [a s]"},
+		{"a user narrows everywhere", []write{narrows, {2, "", "g", "narrows"}}, "2 [a g]"},
+		{"another source narrows near a busy one", append([]write{{2, "blog", "s", "narrows"}}, busy[:5]...), "4 [a b s], 5 [b]"},
 		{"a list", []write{narrows, {2, "shop", "b", "lists"}}, "2 [a b]"},
 		{"a busy source", busy, "11 [a b], 12 [b]"},
 	} {
