@@ -41,7 +41,8 @@ func configOf(flags *flag.FlagSet, path string) (config.Config, error) {
 // load returns the configuration and its text.
 func (f configFile) load() (config.Config, []byte, error) {
 	text, err := config.Read(f.path)
-	if err != nil && (f.named || !errors.Is(err, fs.ErrNotExist)) {
+	_, linkErr := os.Lstat(f.path) // a link to a missing file is an error, and no absent file
+	if err != nil && (f.named || !errors.Is(linkErr, fs.ErrNotExist)) {
 		return config.Config{}, nil, err
 	}
 	cfg, err := config.Parse(f.path, text)

@@ -93,6 +93,18 @@ func TestEmptyConfigKeepsLastValid(t *testing.T) {
 	}
 }
 
+func TestBrokenLinkKeepsLastValid(t *testing.T) {
+	dir := t.TempDir()
+	t.Setenv("STATE_DIRECTORY", dir)
+	f := configFile{path: filepath.Join(dir, "a.yaml")}
+	if err := errors.Join(os.Symlink("missing.yaml", f.path), os.WriteFile(f.lastValid(), []byte("defaultMode: enforce\n"), 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	if started, err := f.loadForStart(); err != nil || started.DefaultMode != policy.Enforce || started.invalid == nil {
+		t.Errorf("got the mode %v, the report %v and the error %v; want the last valid mode and a report", started.DefaultMode, started.invalid, err)
+	}
+}
+
 func TestCheckConfigWarnsOfEmptyFile(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "a.yaml")
 	for text, want := range map[string]bool{"": true, "# a comment": true, "{}": false} {
