@@ -31,7 +31,9 @@ type Report struct {
 	Workloads map[string]Rules // by namespace/name
 	Starting  bool             `json:",omitempty"` // the node is still starting, so Workloads may be incomplete
 	Orders    bool             `json:",omitempty"` // the node follows a [QuarantineOrder]; earlier releases do not
-	Missing   string           `json:"-"`          // why the node did not answer
+
+	SkipsOrdered bool   `json:",omitempty"` // it ignores a request in an alert that only records such an order; v0.8.0 does not
+	Missing      string `json:"-"`          // why the node did not answer
 }
 
 // RulesKey returns the key of a workload in a [Report].

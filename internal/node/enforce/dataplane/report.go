@@ -16,7 +16,7 @@ const maxLag = 5 * time.Second
 
 // ActiveRules describes the active rules of all workloads.
 func (dp *Manager) ActiveRules() state.Report {
-	out := state.Report{Workloads: map[string]state.Rules{}, Starting: dp.health.WhyUnready() != "", Orders: true}
+	out := state.Report{Workloads: map[string]state.Rules{}, Starting: dp.health.WhyUnready() != "", Orders: true, SkipsOrdered: true}
 	defer dp.desired.FlushQuarantines() // a quarantine that this node has confirmed must outlast a crash
 	now := dp.desired.Snapshot()
 	digest := state.Digest{}

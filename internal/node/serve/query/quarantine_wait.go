@@ -27,13 +27,7 @@ func (q *Service) awaitQuarantine(ctx context.Context, orders []state.Quarantine
 	deadline := time.Now().Add(quarantineWait)
 	lift := orders[0].Lift
 
-	// An alert shows when its quarantine ends. A request needs such a time, so an order without one gets a request only if a
-	// node of an earlier release depends on it.
-	requested := cause != nil && !lift && !orders[0].Until.IsZero()
-	if requested {
-		q.Alerting.RequestQuarantine(cause, orders[0].Until)
-	}
-
+	requested := false
 	for pause := quarantinePoll; ; pause = min(2*pause, time.Second) {
 		view := q.Index.View()
 		workloads, nodes := covered(view, orders), map[string]bool{}
@@ -41,6 +35,13 @@ func (q *Service) awaitQuarantine(ctx context.Context, orders []state.Quarantine
 			nodes[state.NodeOf(view, w)] = true
 		}
 		table, _ := q.Protection.Nodes(ctx, func(node string) bool { return nodes[node] })
+
+		// An alert shows the end of its quarantine in a request. A node of v0.8.0 would follow both that and the order.
+		showsEnd := cause != nil && !lift && !orders[0].Until.IsZero()
+		if showsEnd && !requested && !slices.ContainsFunc(workloads, func(w *identity.Workload) bool { return followsBoth(table, w) }) {
+			q.Alerting.RequestQuarantine(cause, orders[0].Until)
+			requested = true
+		}
 
 		rows := []api.QuarantinedWorkload{}
 		pending := slices.ContainsFunc(orders, func(o state.QuarantineOrder) bool { return !hasArrived(table.State, o) })
@@ -77,6 +78,12 @@ func hasArrived(s *state.State, o state.QuarantineOrder) bool {
 func ignoresOrders(t *state.Table, w *identity.Workload) bool {
 	report, _ := t.ReportOf(w)
 	return report.Workloads != nil && !report.Orders
+}
+
+// followsBoth reports whether the node of a workload may start a second quarantine for the request that records an order.
+func followsBoth(t *state.Table, w *identity.Workload) bool {
+	report, _ := t.ReportOf(w)
+	return !report.SkipsOrdered && !ignoresOrders(t, w)
 }
 
 // whyNotCutOff explains why the node of a workload does not confirm its quarantine, or returns "". lasting means that
