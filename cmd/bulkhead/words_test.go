@@ -236,6 +236,10 @@ func TestPolicyOfAServiceIsNotItsListOfLookups(t *testing.T) {
 	h.must("policy apply -f DIR/own.yaml --yes")
 	h.expect("policy get -n forum db", 0, "database", "!lookups")
 	h.expect("policy get forum/dbb", cli.ExitError, "did you mean forum/db")
+
+	h.expect("policy get forum/db-lookups", 0, "example.com")
+	h.expect("policy delete -n forum db-lookups --yes", 0, "forum-db-lookups")
+	h.expect("policy get forum/db-lookups", cli.ExitError, "not active")
 }
 
 // Text output escapes the strings of a response, which must not reach the policies that are written to files.

@@ -54,6 +54,7 @@ func (a *app) addDeletions(cmd *cobra.Command, args []string, r *api.ApplyReques
 	var names []string
 	var owners []restricted
 	for _, arg := range args {
+		arg = a.storedListName(cmd.Context(), all, arg)
 		if owner, _ := findList(all, arg); owner != nil && !r.Shadow && len(r.Files) == 0 {
 			owners = append(owners, *owner)
 		} else {

@@ -38,11 +38,12 @@ func (a *app) policyGet() *cobra.Command {
 				return err
 			}
 			if len(args) == 1 {
-				if owner, list := findList(all, args[0]); owner != nil {
+				name := a.storedListName(cmd.Context(), all, args[0])
+				if owner, list := findList(all, name); owner != nil {
 					a.Warn("this list is a part of %s", owner.parsed.Key())
 					all = append(all, list)
 				}
-				p, err := a.findPolicy(cmd.Context(), all, args[0])
+				p, err := a.findPolicy(cmd.Context(), all, name)
 				if err != nil {
 					return err
 				}

@@ -67,19 +67,27 @@ func (a *app) keepRestrictions(ctx context.Context, r *api.ApplyRequest) error {
 
 	for _, x := range candidates {
 		file := files[x.parsed.Key()]
+		if file == nil && x.parsed.Spec.Lookups != nil {
+			if err := replaceList(r, x, files, all); err != nil {
+				return err
+			}
+		}
 		for _, restriction := range permit.Restrictions {
 			if file == nil || !restriction.In(x.parsed) || restriction.In(file) {
 				continue
 			}
-			shadow, err := a.shadowOfStep(ctx, x, restriction)
+			if file.Annotations[restriction.Mark] != "" { // the file is a copy from which the user has removed it
+				continue
+			}
+			step, err := a.restrictingStep(ctx, x, restriction)
 			if err != nil {
 				return err
 			}
-			if shadow == nil {
+			if step == nil {
 				continue
 			}
 
-			p := restriction.Separate(x.service, x.parsed, file, shadow)
+			p := restriction.Separate(x.service, x.parsed, file, *step)
 			if own := files[p.Key()]; own != nil && restriction.In(own) { // the files have moved it themselves
 				continue
 			}
@@ -97,9 +105,24 @@ func (a *app) keepRestrictions(ctx context.Context, r *api.ApplyRequest) error {
 	return nil
 }
 
-// shadowOfStep returns the shadow from which protect gave a policy a restriction. It returns nil if the history has no such
-// change, or if a file has had the restriction since.
-func (a *app) shadowOfStep(ctx context.Context, x restricted, restriction permit.Restriction) (*policy.Policy, error) {
+// replaceList takes the list out of a policy if a request has a file for SERVICE-lookups, as "policy get" prints it. Lists
+// add up, so that file could otherwise remove no name.
+func replaceList(r *api.ApplyRequest, x restricted, files map[policy.Key]*policy.Policy, all []api.Policy) error {
+	list := permit.ListIn(x.service, x.parsed)
+	isStored := slices.ContainsFunc(all, func(p api.Policy) bool { return p.Namespace == list.Namespace && p.Name == list.Name })
+	file := files[list.Key()]
+	if isStored || !permit.IsLookupPolicy(file) || !policytext.SameSubject(x.parsed, file) || r.Prune {
+		return nil
+	}
+
+	text, err := permit.WithoutList(x.parsed)
+	r.Files = append(r.Files, change.FileOf(api.PolicyText{PolicyName: api.PolicyName(x.parsed.Key()), After: text}))
+	return err
+}
+
+// restrictingStep returns the change in which protect gave a policy a restriction. It returns nil if there is no record of
+// such a change, or if a file has had the restriction since.
+func (a *app) restrictingStep(ctx context.Context, x restricted, restriction permit.Restriction) (*permit.RestrictingStep, error) {
 	newestFirst, err := a.RawClient().History(ctx, 0)
 	if err != nil {
 		return nil, err
@@ -128,12 +151,17 @@ func (a *app) shadowOfStep(ctx context.Context, x restricted, restriction permit
 		for _, c := range g.Changes {
 			shadow := removedShadow(c)
 			if shadow != nil && restriction.IsTriedBy(x.service, x.parsed, shadow) && !has(g.Changes[i].Before) {
-				return shadow, nil
+				before, _ := policytext.Parse(g.Changes[i].Before) // the history may have lost it
+				return &permit.RestrictingStep{Shadow: shadow, Before: before}, nil
 			}
 		}
 		if len(row.Files) > 0 && !strings.HasPrefix(g.Message, rollout.Signature) {
 			return nil, nil
 		}
+	}
+
+	if x.parsed.Annotations[restriction.Mark] != "" {
+		return &permit.RestrictingStep{}, nil
 	}
 	return nil, nil
 }
@@ -154,6 +182,23 @@ func removedShadow(c api.GenerationChange) *policy.Policy {
 		return nil
 	}
 	return p
+}
+
+// storedListName returns SERVICE-lookups with the stored name of its service, such as default/shop-db-lookups for
+// shop/db-lookups. It returns the name of a policy, and any other name, unchanged.
+func (a *app) storedListName(ctx context.Context, all []api.Policy, name string) string {
+	const suffix = "-lookups"
+	service, isList := strings.CutSuffix(name, suffix)
+	if !isList || slices.ContainsFunc(all, func(p api.Policy) bool { return hasName(p, name) }) {
+		return name
+	}
+	if _, err := a.FindServices(ctx, name); err == nil { // a service has that name itself
+		return name
+	}
+	if m, err := a.FindServices(ctx, service); err == nil && len(m.Services) == 1 {
+		return m.Services[0].Service.String() + suffix
+	}
+	return name
 }
 
 // findList returns the policy that has the list which SERVICE-lookups stands for, and that list as a row of its own. It

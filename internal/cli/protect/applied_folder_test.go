@@ -107,6 +107,14 @@ func TestListOutlastsTheFolder(t *testing.T) {
 			s.expectLookup("after the deletion", "secret.example", true)
 		})
 
+		t.Run(name+" replaced by its file", func(t *testing.T) {
+			s, _, _ := newDeployedShop(t)
+			restrict(s)
+			s.command("policy apply --yes -f " + s.editedList("updates.example", "other.example"))
+			s.expectLookup("after the file", "updates.example", false)
+			s.expectLookup("after the file", "other.example", true)
+		})
+
 		t.Run(name+" by name", func(t *testing.T) {
 			s, _, _ := newDeployedShop(t)
 			restrict(s)
@@ -163,4 +171,28 @@ func TestFileRemovesItsOwnRestriction(t *testing.T) {
 		s.command(deploy)
 		s.expectLookup(name+", and then removed", "secret.example", true)
 	}
+}
+
+// editedList writes the list of shop/db to a file with one name replaced, and returns its path.
+func (s *scene) editedList(old, name string) string {
+	out, err := s.execute("", strings.Fields("policy get shop/db-lookups"))
+	s.check(err)
+	path := filepath.Join(s.t.TempDir(), "list.yaml")
+	s.check(os.WriteFile(path, []byte(strings.ReplaceAll(out[strings.Index(out, "apiVersion"):], old, name)), 0o600))
+	return path
+}
+
+func TestMergedListOutlastsItsHistory(t *testing.T) {
+	s := newScrapedShop(t)
+	s.lookedUp = map[string][]string{"shop/db": {"updates.example"}}
+	dir := t.TempDir()
+	s.command("policy generate -n shop --out " + dir)
+	s.takeOptional("--lookups")
+	for i := range 101 {
+		s.command("mode ops/other " + []string{"alert", "learn"}[i%2] + " --yes")
+	}
+
+	s.command("policy apply --yes -f " + dir)
+	s.expectLookup("after the file", "updates.example", true)
+	s.expectLookup("after the file", "secret.example", false)
 }

@@ -197,7 +197,10 @@ func (r *Run) addLookups(step *Step, service string, p policy.Policy, shadow, ow
 		d.Edit = &edit
 	}
 	if own != nil {
-		text, err := permit.WithLookups(*own.parsed, own.YAML, p.Spec.Lookups)
+		marked := *own.parsed
+		marked.Annotations = map[string]string{permit.MergedListAnnotation: "true"}
+		maps.Copy(marked.Annotations, own.parsed.Annotations)
+		text, err := permit.WithLookups(marked, own.YAML, p.Spec.Lookups)
 		if err != nil {
 			return err
 		}

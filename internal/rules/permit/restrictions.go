@@ -13,23 +13,33 @@ import (
 // does not know of it, so it moves into a separate policy before the file replaces the active version.
 type Restriction struct {
 	Field string
+	Mark  string // an annotation that the step writes too, if Separate needs nothing else of the step
 
 	// In reports whether a policy has the field.
 	In func(*policy.Policy) bool
 	// IsTriedBy reports whether a shadow is the one that the step deletes when it writes the field for a service.
 	IsTriedBy func(service string, active, shadow *policy.Policy) bool
 	// Separate returns a policy with the effect that the field has in the active policy of a service, and that a file lacks.
-	Separate func(service string, active, file, shadow *policy.Policy) policy.Policy
+	Separate func(service string, active, file *policy.Policy, step RestrictingStep) policy.Policy
+}
+
+// RestrictingStep is the change in which protect has written a restriction.
+type RestrictingStep struct {
+	Shadow *policy.Policy // that it has tried
+	Before *policy.Policy // the own policy of the service; nil if its text is unknown
 }
 
 // Restrictions are all values of [Restriction].
 var Restrictions = []Restriction{{
 	Field: "lookups",
+	Mark:  MergedListAnnotation,
 	In:    func(p *policy.Policy) bool { return p.Spec.Lookups != nil },
 	IsTriedBy: func(_ string, active, shadow *policy.Policy) bool {
 		return IsLookupPolicy(shadow) && policytext.SameSubject(active, shadow)
 	},
-	Separate: func(service string, active, _, _ *policy.Policy) policy.Policy { return ListIn(service, active) },
+	Separate: func(service string, active, _ *policy.Policy, _ RestrictingStep) policy.Policy {
+		return ListIn(service, active)
+	},
 }, {
 	Field: "allowNode",
 	In:    func(p *policy.Policy) bool { return p.Spec.NoNode },
@@ -39,6 +49,9 @@ var Restrictions = []Restriction{{
 	},
 	Separate: closedNodeIn,
 }}
+
+// MergedListAnnotation marks a policy into which protect has written a list of lookups. It outlasts the history of that step.
+const MergedListAnnotation = "bulkhead.dev/merged-lookups"
 
 // ListIn returns the list of lookups in the own policy of a service as a [LookupPolicy]. service has no namespace.
 func ListIn(service string, own *policy.Policy) policy.Policy {
@@ -53,12 +66,13 @@ func ListIn(service string, own *policy.Policy) policy.Policy {
 func WithoutList(own *policy.Policy) (string, error) {
 	next := withRefusals(*own, func([]string) []string { return nil })
 	next.Spec.Lookups = nil
+	delete(next.Annotations, MergedListAnnotation)
 	return policytext.Rewrite(own.Text, next)
 }
 
 // closedNodeIn returns a policy that closes the node of a service, with the rules for that node that a file lacks. Without
 // them, the file would cut off the calls that the step kept.
-func closedNodeIn(_ string, active, file, shadow *policy.Policy) policy.Policy {
+func closedNodeIn(_ string, active, file *policy.Policy, step RestrictingStep) policy.Policy {
 	p := policy.Policy{
 		Kind:        policy.KindPolicy,
 		Namespace:   active.Namespace,
@@ -70,9 +84,13 @@ func closedNodeIn(_ string, active, file, shadow *policy.Policy) policy.Policy {
 	// A rule for all nodes also admits the other ones, so it moves only if the step has tried it.
 	isOwnNode := func(peer policy.Peer) bool { return peer.Network == policy.NetworkNode }
 	isForOthers := func(part policy.Rule) bool {
-		isUntried := len(policytext.Minus([]policy.Rule{part}, shadow.Spec.Ingress)) > 0
+		isUntried := len(policytext.Minus([]policy.Rule{part}, step.Shadow.Spec.Ingress)) > 0
 		return isUntried && !slices.ContainsFunc(part.Peers, isOwnNode)
 	}
-	p.Spec.Ingress = policytext.Without(policytext.Minus(active.Spec.Ingress, file.Spec.Ingress), isForOthers)
+	missing := policytext.Minus(active.Spec.Ingress, file.Spec.Ingress)
+	if step.Before != nil { // the user has removed those rules from the file
+		missing = policytext.Minus(missing, step.Before.Spec.Ingress)
+	}
+	p.Spec.Ingress = policytext.Without(missing, isForOthers)
 	return p
 }
