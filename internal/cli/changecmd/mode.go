@@ -153,14 +153,33 @@ func (a *app) modeTargets(ctx context.Context, name, mode string) (targets, memb
 			return nil, directory.Names(m.Services), nil
 		}
 		targets[0] = e.Service.String()
+		if mode == api.ModeDefault {
+			targets = append(targets, a.formerNamesWithMode(ctx, e)...)
+		}
 	}
-	if stale := a.OnlyNamed(ctx, name); mode == api.ModeDefault && stale != "" && stale != targets[0] {
+	if stale := a.OnlyNamed(ctx, name); mode == api.ModeDefault && stale != "" && !slices.Contains(targets, stale) {
 		if len(m.Services) == 0 {
 			targets = nil
 		}
 		targets = append(targets, stale)
 	}
 	return targets, directory.Names(m.Services), nil
+}
+
+// formerNamesWithMode returns the names that other releases gave to a service, and under which it has a mode.
+func (a *app) formerNamesWithMode(ctx context.Context, e *directory.Entry) (names []string) {
+	if len(e.OtherNames) == 0 {
+		return nil
+	}
+	modes, _ := a.RawClient().Modes(ctx) // the change reports why the daemon does not answer
+	for _, m := range modes {
+		name, inNamespace := strings.CutPrefix(m.Service, e.Service.Namespace+"/")
+		isOwn := m.Source == api.ModeFromService || m.Source == api.ModeFromAnnotation
+		if inNamespace && isOwn && slices.Contains(e.OtherNames, name) {
+			names = append(names, m.Service)
+		}
+	}
+	return names
 }
 
 // setNamespaceMode sets or removes the mode label of the namespace of --namespace. A host has no such labels, so there
