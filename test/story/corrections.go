@@ -76,7 +76,7 @@ var corrections = []*correction{
 		},
 	},
 	{
-		since: "v0.9.0", commands: "`review`, `protect`",
+		since: "v0.9.0", commands: "`review`, `protect`, `alerts`",
 		result: "A denied lookup has a `rule` only if a Deny rule covers every port. The commands for it no longer guess the port 443.",
 		explains: func(d difference) bool {
 			lacksRule := d.in("review", "protect") && strings.HasSuffix(d.subject, "[].rule") && d.got == nil
@@ -84,8 +84,8 @@ var corrections = []*correction{
 		},
 	},
 	{
-		since: "v0.9.0", commands: "`alerts`",
-		result: "An alert suggests no command for a call that a Deny rule matches, or for an address whose lookup the daemon may have missed. The commands of an incident's first alert decide only the calls of its own client.",
+		since: "v0.9.0", commands: "`alerts`, `protect`",
+		result: "They suggest no permission for a call that a Deny rule matches, or for an address whose lookup the daemon may have missed. The commands of an incident's first alert decide only the calls of its own client.",
 		explains: func(d difference) bool {
 			lacksAdvice := d.got == nil && (strings.HasSuffix(d.subject, ".details.commands") || strings.HasSuffix(d.subject, ".fix"))
 			return lacksAdvice && (strings.Contains(d.current.stdout, `"deniedByRule"`) || strings.Contains(d.current.stdout, `"nameMissed"`))

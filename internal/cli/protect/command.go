@@ -24,7 +24,8 @@ const longHelp = `Take the services of a namespace or Compose project, or the na
 those of all namespaces but kube-system.
 
 The first run shows the calls that were seen, and writes policies for them in mode alert, which blocks nothing. The
-next run enforces them. Ready services do not wait for the others, and a waiting one comes with its reason and remedy.
+next run enforces them. If all services are in mode alert and have policies already, the first run enforces those.
+Ready services do not wait for the others, and a waiting one comes with its reason and remedy.
 You confirm once for what blocks nothing, and once for what blocks. Each confirmation is one change for "bulkhead undo".
 Without a terminal, the command only prints the plan unless you give --yes, which allows no call that was blocked.
 

@@ -34,7 +34,7 @@ func (r *run) decisions() (out Decisions) {
 		out.Calls = append(out.Calls, Decision{
 			Call:   r.edgeText(d.Edge),
 			Passed: d.Passed,
-			Times:  max(d.Denied, d.Count),
+			Times:  d.Times(),
 			Last:   d.Last,
 			Reason: r.env.Platform().Invoked(d.Reason),
 			Advice: r.invokedAdvice(d.Advice...),

@@ -117,3 +117,9 @@ func TestRiskIsShownWithItsQuestion(t *testing.T) {
 		t.Errorf("want the risk before the prompt:\n%s", out)
 	}
 }
+
+func TestQuestionThatHoldsBackAnAnswerIsAskedAgain(t *testing.T) {
+	s := newShop(t, firstVisitor, call{firstVisitor.client, "shop/db", 9000})
+	s.protect("each\noutside\n\nnobody\ny\n", "", "can be stored only together", "!--answer")
+	s.expect(true, firstVisitor)
+}

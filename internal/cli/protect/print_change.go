@@ -130,6 +130,9 @@ func triedText(t rollout.Tried) string {
 	if t.MissedSeconds > 0 {
 		text += " Calls were not observed for another " + lasting(t.MissedSeconds) + ", which is a gap in the history."
 	}
+	if len(t.NotRun) > 0 {
+		text += " No run of " + rollout.List(t.NotRun) + " was seen with these policies."
+	}
 	return text
 }
 

@@ -21,9 +21,11 @@ func (r *run) askQuestions(list []api.Question) proposal.Answers {
 	if r.terminal == nil {
 		return nil
 	}
-	var wide, others []api.Question
+	var wide, others, skipped []api.Question
 	for _, q := range list {
 		switch kind := proposal.ParseID(q.ID).Kind; {
+		case q.Open() && slices.Contains(r.asked, q.ID) && r.holdsBackAnswers(q):
+			skipped = append(skipped, q)
 		case !q.Open() || slices.Contains(r.asked, q.ID):
 		case kind == proposal.Wide && !r.wideQuestion(q.ID).Premature:
 			wide = append(wide, q)
@@ -35,10 +37,32 @@ func (r *run) askQuestions(list []api.Question) proposal.Answers {
 	if answers := r.askEach(others); len(answers) > 0 {
 		return answers
 	}
+	if answers := r.askAgain(skipped); len(answers) > 0 {
+		return answers
+	}
 	if len(wide) > 1 {
 		return r.askTogether(wide)
 	}
 	return r.askEach(wide)
+}
+
+// holdsBackAnswers reports whether a question keeps the run from storing a typed answer, and the user was not told so yet.
+// An answer is stored in the policy of its service, which waits for all required ones.
+func (r *run) holdsBackAnswers(q api.Question) bool {
+	return q.Required && slices.Contains(r.answered, q.Service) && !slices.Contains(r.askedAgain, q.ID)
+}
+
+// askAgain repeats the questions that hold back other answers.
+func (r *run) askAgain(list []api.Question) proposal.Answers {
+	answers := proposal.Answers{}
+	for _, q := range list {
+		r.askedAgain = append(r.askedAgain, q.ID)
+		r.paragraph()
+		r.screen().Prose("Your other answers for %s can be stored only together with this one. To decide them all later, press Enter.",
+			r.Facts.Words.Name(q.Service))
+		maps.Copy(answers, r.askGroup([]api.Question{q}))
+	}
+	return answers
 }
 
 // wideQuestion returns the description of a question about excess. It is zero for any other question.
@@ -92,6 +116,7 @@ func (r *run) askTogether(list []api.Question) proposal.Answers {
 			answers := proposal.Answers{}
 			for _, q := range list {
 				answers[q.ID] = answer
+				r.answered = append(r.answered, q.Service)
 			}
 			return answers
 		}
@@ -117,6 +142,7 @@ func (r *run) askGroup(group []api.Question) proposal.Answers {
 		case takes(group, answer):
 			for _, q := range group {
 				answers[q.ID] = answer
+				r.answered = append(r.answered, q.Service)
 			}
 		default:
 			r.screen().Prose("Type %s, or press Enter to decide later.", choicesOf(group))

@@ -172,7 +172,7 @@ func (b backend) Records(ctx context.Context, q api.RecordQuery) (out api.Record
 	end := start.Add(s.observed)
 	modes, err := b.Service.Modes(ctx)
 	for _, m := range modes {
-		if s.observed > 0 {
+		if s.observed > 0 && m.Service != s.notRun {
 			open := api.Protection{Status: api.ProtectionOpen}
 			out.Protection = append(out.Protection, api.ProtectionPeriod{Time: start, Last: end, Service: m.Service, Mode: m.Mode, Protection: open})
 		}
@@ -201,4 +201,19 @@ func TestTrialIsTheObservedTime(t *testing.T) {
 			s.protect("", "", tt.want...)
 		})
 	}
+
+	t.Run("a job with a newer policy", func(t *testing.T) {
+		s := newShop(t)
+		s.clock.Store(time.Now().Add(-3 * day).Unix())
+		s.protect("", "--yes")
+		s.clock.Store(time.Now().Add(-210 * time.Minute).Unix())
+		s.start("shop/report", func(w *identity.Workload) { w.Labels["job-name"] = "report-29981875" })
+		s.dial(call{"shop/report", "198.51.100.7", 443})
+		if out, _ := s.run("", "shop/report", "--accept", s.accept, "--yes"); !strings.Contains(out, "Done.") {
+			t.Fatalf("the job got no policy:\n%s", out)
+		}
+
+		s.observed, s.notRun = 2*day, "shop/report"
+		s.protect("", "", "No call was missing in 3 hours.", nightly, "No run of shop/report was seen")
+	})
 }

@@ -53,6 +53,8 @@ type run struct {
 
 	// These keep the questions from repeating themselves.
 	asked       []string     // their IDs
+	askedAgain  []string     // see [run.askAgain]
+	answered    []string     // the services of those with a typed answer
 	explained   []api.Choice // so far
 	lastChoices string       // those of the latest question
 	offeredEach bool         // the answer each was explained for ports

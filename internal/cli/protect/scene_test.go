@@ -49,6 +49,7 @@ type scene struct {
 	lookedUp map[string][]string // the outside names of each service; nil if no lookup was seen
 
 	observed, down time.Duration // see [backend.Records]
+	notRun         string        // a service without such records
 
 	afterApply func() // runs after each change of policies; may be nil
 }

@@ -31,14 +31,47 @@ func alertsOf(ctx context.Context, c Source, kind alert.Kind) (out []alert.Alert
 	return out, err
 }
 
-// loadDropped reads the denials that are neither acknowledged nor muted, if a service may be enforced next.
+// loadDropped reads the denials that are neither acknowledged nor muted, if a service may be enforced next, or a denied
+// address may have a name.
 func (f *Facts) loadDropped(ctx context.Context, c Source) error {
-	if !slices.ContainsFunc(f.Modes, func(m api.ServiceMode) bool { return m.Mode == alertMode }) {
+	mayEnforce := slices.ContainsFunc(f.Modes, func(m api.ServiceMode) bool { return m.Mode == alertMode })
+	if !mayEnforce && !slices.ContainsFunc(f.Review.Denied, isBareAddress) {
 		return nil
 	}
 	list, err := alertsOf(ctx, c, alert.DeniedBy)
 	f.dropped = slices.DeleteFunc(list, func(a alert.Alert) bool { return !a.Details.Acked.IsZero() || a.Details.Muted.After(time.Now()) })
+	f.markMissedNames()
 	return err
+}
+
+func isBareAddress(e api.HeldEdge) bool {
+	_, err := netip.ParseAddr(e.Server)
+	return err == nil && len(e.Names) == 0
+}
+
+// alertOfMissedName returns the ID of an alert which says that the client of a call may have looked up its address while no
+// daemon read the responses, or "". A rule for that address would not follow the name.
+func (f *Facts) alertOfMissedName(call api.HeldEdge) string {
+	for _, a := range f.dropped {
+		for _, e := range a.Details.Edges {
+			missed := api.Edge{Client: cmp.Or(e.Client, a.Client.Service), Server: e.Server, Protocol: e.Protocol.String(), Port: e.Port}
+			if e.NameMissed && isBareAddress(call) && SameEdge(call.Edge, missed) {
+				return a.ID
+			}
+		}
+	}
+	return ""
+}
+
+// markMissedNames adds to the reason of each such call in review that its name may be unknown.
+func (f *Facts) markMissedNames() {
+	for _, list := range [][]api.HeldEdge{f.Review.Held, f.Review.Alerted, f.Review.Denied} {
+		for i, e := range list {
+			if f.alertOfMissedName(e) != "" {
+				list[i].Reason += "; the client may have looked this address up while the daemon was down, so its name is not known"
+			}
+		}
+	}
 }
 
 // openAlerts returns a blocker for each open alert about packets from or to a service that only mode alert lets pass, and

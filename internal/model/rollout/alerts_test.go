@@ -30,3 +30,15 @@ func TestOpenAlerts(t *testing.T) {
 		}
 	}
 }
+
+func TestAddressOfAMissedNameIsNotOffered(t *testing.T) {
+	call := api.HeldEdge{Edge: api.Edge{Client: "shop/web", Server: "203.0.113.7", Protocol: "TCP", Port: 25}, State: StateDenied}
+	for missed, want := range map[bool]string{true: "bulkhead alerts show abc", false: "bulkhead allow shop/web 203.0.113.7 TCP/25"} {
+		edge := alert.Edge{Server: "203.0.113.7", Protocol: identity.TCP, Port: 25, NameMissed: missed}
+		a := alert.Alert{ID: "abc", Client: alert.Party{Service: "shop/web"}, Details: &alert.Details{Edges: []alert.Edge{edge}}}
+		f := Facts{dropped: []alert.Alert{a}}
+		if got := f.decisions(call, &Options{}).Commands; got[0] != want || missed && len(got) > 1 {
+			t.Errorf("name missed: %t: got the commands %q, want %q first", missed, got, want)
+		}
+	}
+}

@@ -9,6 +9,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/apirow"
 	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/advice"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/count"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
@@ -42,7 +43,8 @@ func (f *Facts) denials(o *Options) (open []Denial, futile int) {
 			continue
 		}
 		d := Denial{HeldEdge: byName(e), Sweep: f.sweepOf(e)}
-		passesNow := f.Team && e.State == StateHeld // even if it was denied before the trial
+		inTrial := d.OfTrial() && !d.fromOutside() && (f.isInTrial(e.Client) || f.isInTrial(e.Server))
+		passesNow := e.State == StateHeld && (f.Team || inTrial) // even if it was denied before the trial
 		d.Passed = e.Waiver != "" && (e.Denied == 0 || passesNow)
 		deniersOutsideRun := slices.DeleteFunc(slices.Clone(e.DeniedBy), o.Selects)
 		switch {
@@ -91,6 +93,14 @@ func (f *Facts) lookupDenial(l api.DeniedLookup, o *Options) Denial {
 	return d
 }
 
+// Times returns how many connections have had the outcome that Passed states.
+func (d Denial) Times() uint64 {
+	if d.Passed {
+		return d.Count
+	}
+	return max(d.Denied, d.Count)
+}
+
 // IsLookup reports whether the denial is that of a DNS lookup, which has no counts and no decision in the review.
 func (d Denial) IsLookup() bool { return d.Protocol == api.ProtocolLookup }
 
@@ -104,11 +114,13 @@ func (f *Facts) decisions(e api.HeldEdge, o *Options) Remedies {
 	}
 	deny := f.Deny(apirow.CallOf(e.Edge), o.Out)
 
-	switch {
+	switch missed := f.alertOfMissedName(e); {
 	case f.Team:
 		return f.teamDecision(e, o)
 	case e.Rule != "" || e.State == StateAccepted || e.UnknownPod:
 		return remedies(deny)
+	case missed != "": // the alert says how to find the name
+		return remedies(f.Suggest(advice.Inspect, command.ShowAlert(missed)))
 	}
 	return remedies(allow, deny)
 }

@@ -40,7 +40,7 @@ type Facts struct {
 	unprotected []api.Unprotected // on the node that answers
 	warnings    []api.Warning     // of that node
 	sweeps      []alert.Alert
-	dropped     []alert.Alert // the open alerts about what mode alert lets pass
+	dropped     []alert.Alert // the open alerts about denied calls; see [Facts.loadDropped]
 	engines     []api.OtherEngine
 
 	// These index Policies.

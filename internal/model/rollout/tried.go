@@ -2,7 +2,6 @@ package rollout
 
 import (
 	"context"
-	"maps"
 	"slices"
 	"time"
 
@@ -20,6 +19,8 @@ type Tried struct {
 	ObservedSeconds int64 `json:"observedSeconds"`         // in which a missing call would have raised an alert
 	MissedSeconds   int64 `json:"missedSeconds,omitempty"` // in the gaps of the history, as while a daemon was down
 	Short           bool  `json:"short,omitempty"`         // a nightly job may not have been seen
+
+	NotRun []string `json:"notRun,omitempty"` // the jobs and stopped services that were not seen to run with these policies
 }
 
 // Least combines two trials, either of which may be nil.
@@ -35,6 +36,7 @@ func (t *Tried) Least(other *Tried) *Tried {
 		ObservedSeconds: min(t.ObservedSeconds, other.ObservedSeconds),
 		MissedSeconds:   max(t.MissedSeconds, other.MissedSeconds),
 		Short:           t.Short || other.Short,
+		NotRun:          ordered.Union(t.NotRun, other.NotRun),
 	}
 }
 
@@ -45,23 +47,25 @@ func (r *Run) measureTrial(ctx context.Context, step *Step) *Tried {
 		return nil
 	}
 
-	// A job runs only briefly, and no call can be missing between its runs. Beside other services, those decide.
-	lasting := maps.Clone(since)
-	maps.DeleteFunc(lasting, func(service string, _ time.Time) bool { return !r.Facts.runsAllTheTime(service) })
-	if len(lasting) > 0 {
-		since = lasting
-	}
+	// A job runs only briefly, and no call can be missing between its runs. Beside other services, it therefore limits
+	// the time only by the age of its policies.
+	hasLasting := slices.ContainsFunc(step.Services, r.Facts.runsAllTheTime)
+	observations := r.observe(ctx, since)
 
 	var least *Tried
-	observations := r.observe(ctx, since)
-	for service := range since {
+	for _, service := range step.Services {
 		o, recorded := observations[service]
-		least = least.Least(&Tried{
-			Recorded:        recorded,
-			ObservedSeconds: int64(o.Observed.Seconds()),
-			MissedSeconds:   int64(o.Missed.Seconds()),
-			Short:           o.Observed < ShortTrial,
-		})
+		t := Tried{Recorded: recorded}
+		if hasLasting && !r.Facts.runsAllTheTime(service) {
+			t.Recorded = true
+			if o.Observed == 0 {
+				t.NotRun = []string{r.Facts.Words.Name(service)}
+			}
+			o = past.Observation{Observed: time.Since(since[service])}
+		}
+		t.ObservedSeconds, t.MissedSeconds = int64(o.Observed.Seconds()), int64(o.Missed.Seconds())
+		t.Short = o.Observed < ShortTrial
+		least = least.Least(&t)
 	}
 	return least
 }
