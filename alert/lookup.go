@@ -86,7 +86,7 @@ func (a *Alert) adviseLookup() {
 	allow := command.Allow(lookup.Shown(a.show)).String()
 	call := advice.Call{Client: lookup.Client, Server: lookup.Server, Protocol: lookup.Protocol}
 	a.addAdvice(advice.Advice{Command: allow, Purpose: advice.Allow, Calls: []advice.Call{call}})
-	a.Advice = "if this is expected: " + allow + "; if policy also denies the call that follows, that raises an alert with its port"
+	a.Advice = "a call that follows the lookup raises its own alert if policy denies it; if this is expected: " + allow
 }
 
 // lookup returns the lookup in an alert of kind [DeniedLookup].

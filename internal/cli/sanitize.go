@@ -68,7 +68,9 @@ func textFields(t reflect.Type) (indexes []int) {
 	case reflect.TypeFor[api.File](), reflect.TypeFor[api.AuditChange](), reflect.TypeFor[api.PolicyText]():
 	default:
 		for i := range t.NumField() {
-			if f := t.Field(i); f.IsExported() && f.Name != "YAML" {
+			f := t.Field(i)
+			isVersion := t == reflect.TypeFor[api.GenerationChange]() && (f.Name == "Before" || f.Name == "After")
+			if f.IsExported() && f.Name != "YAML" && !isVersion {
 				indexes = append(indexes, i)
 			}
 		}

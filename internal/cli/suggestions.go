@@ -16,11 +16,12 @@ import (
 // rewrites them for a user of the kubectl plugin, so that they run as printed and against the same cluster.
 
 // suggestion matches the start of a suggested command. Group 1 is the character before the program name, and group 2 is
-// the name of the command. A line that starts with # is a comment in a document and must stay unchanged, so the pattern
-// consumes it as a whole, with empty groups. Group 3 is the rest of the match. In it, groups 4 and 5 are the ends of a
-// call, and group 6 is set if the command names its own namespace, or all.
+// the name of the command. A line that starts with # is a comment in a document, and a quoted argument is the user's
+// text. Both must stay unchanged, so the pattern consumes them as a whole, with empty groups. Group 3 is the rest of the
+// match. In it, groups 4 and 5 are the ends of a call, and group 6 is set if the command names its own namespace, or all.
 var suggestion = regexp.MustCompile(
-	`(?m)^[-+ ]*#.*$|(^|[ ("\x60])(?:kubectl )?bulkhead ([a-z][a-z-]*)((?: (\S+) (\S+) (?:\w+/[\d-]+|lookup))?( -[nA] )?)`)
+	`(?m)^[-+ ]*#.*$|[ =]'(?:[^'\n]|'\\'')*'|` +
+		`(^|[ ("\x60])(?:kubectl )?bulkhead ([a-z][a-z-]*)((?: (\S+) (\S+) (?:\w+/[\d-]+|lookup))?( -[nA] )?)`)
 
 // adaptSuggestions determines how suggested commands must begin.
 func (env *Env) adaptSuggestions(cmd *cobra.Command) {

@@ -25,3 +25,12 @@ func TestSuggestionsRepeatTheNamespaceWhereItApplies(t *testing.T) {
 		}
 	}
 }
+
+func TestSuggestionsKeepQuotedArguments(t *testing.T) {
+	env := &Env{commands: map[string]string{"protect": "kubectl bulkhead protect", "policy": "kubectl bulkhead policy"}}
+	const text = "the service's step: bulkhead protect --out 'my bulkhead policy files'; then: bulkhead policy get"
+	const want = "the service's step: kubectl bulkhead protect --out 'my bulkhead policy files'; then: kubectl bulkhead policy get"
+	if got := env.Suggest(text); got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}

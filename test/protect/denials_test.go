@@ -31,7 +31,7 @@ func TestOnlyAcceptedIsAdded(t *testing.T) {
 	s.run(0, "bulkhead mode --all learn")
 	s.expect("web db 80 allow", "web db 81 allow")
 	s.await("bulkhead review", "shop/db TCP/80", "shop/db TCP/81", "the emergency switch let it pass")
-	s.run(0, "bulkhead mode --lift --yes", "2 connections that policy denies passed under the switch")
+	s.run(0, "bulkhead mode --lift --yes", "2 calls that passed under the switch need a decision")
 	out := s.run(0, protectShop+" --yes", "passed  shop/web → shop/db TCP/80", "run: bulkhead allow shop/web shop/db TCP/81",
 		"2 calls need your decision")
 	if strings.Contains(out, " && bulkhead allow") {

@@ -91,6 +91,7 @@ func (a *app) run(cmd *cobra.Command, c *Change) error {
 
 	applied := a.applied(result, review)
 	if c.Request.Do == api.DoLift {
+		applied.Lifted = true
 		a.addWaived(cmd.Context(), &applied)
 	}
 	if err := cli.Render(a.Env, applied, PrintApplied); err != nil {

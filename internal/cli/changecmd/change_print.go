@@ -30,7 +30,8 @@ type Applied struct {
 	api.ApplyResult
 	Review
 	Done   bool            `json:"done"`             // it is active on all awaited nodes, and needs no confirmation
-	Waived int             `json:"waived,omitempty"` // after a lift: the denied connections that passed under the switch
+	Lifted bool            `json:"lifted,omitempty"` // it has ended the emergency switch
+	Waived int             `json:"waived,omitempty"` // after a lift: the calls that passed under the switch, and need a decision
 	Advice []advice.Advice `json:"advice,omitempty"`
 }
 
@@ -83,8 +84,8 @@ func printOutcome(v cli.View, r Applied) {
 	cli.PrintActive(v, r.Nodes)
 
 	if r.Waived > 0 {
-		connections := cli.Plural(r.Waived, "connection that policy denies", "connections that policy denies")
-		v.Prose("%s passed under the switch; see: %s", connections, terminal.Verbatim(commandFor(r.Advice, advice.Inspect)))
+		calls := cli.Plural(r.Waived, "call that passed under the switch needs", "calls that passed under the switch need")
+		v.Prose("%s a decision; see: %s", calls, terminal.Verbatim(commandFor(r.Advice, advice.Inspect)))
 	}
 	switch undo := commandFor(r.Advice, advice.Undo); {
 	case r.Undone != 0 && r.Done:
@@ -92,6 +93,9 @@ func printOutcome(v cli.View, r Applied) {
 	case r.Undone != 0:
 		v.Line("Change %s is undone.", command.ChangeName(r.Undone))
 	case undo != "":
+		if r.Lifted {
+			v.Prose("Reverting this change turns the emergency switch on again, which allows all traffic.")
+		}
 		cli.PrintUndo(v, undo, r.Done)
 	}
 }

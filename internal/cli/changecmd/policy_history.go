@@ -77,7 +77,7 @@ func (a *app) listGenerations(list []api.Generation) {
 			g.State, g.Who, g.Message,
 		})
 	}
-	a.Table("GENERATION AGE CAUSE CREATED CHANGED REMOVED MODES STATE WHO MESSAGE", rows)
+	a.View(a.Out).Table("GENERATION AGE CAUSE CREATED CHANGED REMOVED MODES STATE WHO MESSAGE", rows)
 }
 
 // modeOf begins the name of an [api.GenerationChange] that is about a mode.
@@ -87,7 +87,7 @@ func (a *app) printGeneration(g api.Generation) {
 	fmt.Fprintf(a.Out, "generation %s  %s by %s at %s\n",
 		command.ChangeName(g.Number), shownCause(cmp.Or(g.Command, g.Cause)), g.Who, g.Time.Local().Format("2006-01-02 15:04:05"))
 	if g.Message != "" {
-		fmt.Fprintf(a.Out, "message     %s\n", g.Message)
+		a.View(a.Out).Line("message     %s", g.Message)
 	}
 	if g.State != "" {
 		fmt.Fprintf(a.Out, "state       %s\n", g.State)
@@ -105,7 +105,7 @@ func (a *app) printGeneration(g api.Generation) {
 			fmt.Fprintf(a.Out, "%-10s  %s  (%s)\n", c.What, c.Name, c.File)
 		}
 		if !lacksText(c) && c.Before != c.After {
-			folder.PrintDiff(a.Out, c.Name, asLines(c.Before), asLines(c.After))
+			folder.PrintDiff(a.View(a.Out).W, c.Name, asLines(c.Before), asLines(c.After))
 		}
 	}
 }

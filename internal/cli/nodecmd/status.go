@@ -53,6 +53,7 @@ const (
 	noticeAdoptable   = "adoptable"   // containers that run without Bulkhead, and could have rules
 	noticeDegraded    = "degraded"    // workloads with an error or without a guard
 	noticePending     = "pending"     // the change that waits for confirmation
+	noticeQuarantines = "quarantines" // those that users have set for no alert; it has one command for each
 )
 
 // notice returns the count and the command of a notice, or 0 if the result has none of that kind.
@@ -82,7 +83,29 @@ func (a *app) statusResult(ctx context.Context) (StatusResult, error) {
 	}
 	r.addUnprotected(a.Platform())
 	r.addNotices(a.Platform())
+	if len(s.Quarantines) > 0 {
+		list, _ := a.Client().Quarantines(ctx) // the sentences of the daemon have the commands too
+		r.addReleases(a.Platform(), list.Quarantines)
+	}
 	return r, nil
+}
+
+// addReleases states the purpose of the commands in the sentences about quarantines.
+func (r *StatusResult) addReleases(p cli.Platform, list []api.Quarantine) {
+	n := notice{Kind: noticeQuarantines}
+	for _, q := range list {
+		if q.Alert != "" || q.Since.IsZero() {
+			continue
+		}
+		release := advice.Advice{Command: p.Invoked(command.Release(p.Name(q.Name)).String()), Purpose: advice.Release}
+		if q.Kind == api.QuarantineOfService {
+			release.Services = []string{q.Name}
+		}
+		n.Advice = append(n.Advice, release)
+	}
+	if n.Count = len(n.Advice); n.Count > 0 {
+		r.Notices = append(r.Notices, n)
+	}
 }
 
 func (r *StatusResult) addUnprotected(p cli.Platform) {

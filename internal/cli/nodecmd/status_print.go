@@ -8,6 +8,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/advice"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/count"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/terminal"
 )
@@ -206,7 +207,8 @@ func printOutages(v cli.View, s api.Status) {
 func printDeadlines(v cli.View, r *StatusResult) {
 	if n, confirm := r.notice(noticePending); n > 0 {
 		p := r.Pending
-		v.Line("pending    change %d by %s is rolled back in %.0fs unless confirmed: %s", p.Generation, p.Who, p.Seconds, confirm)
+		v.Line("pending    change %s by %s is rolled back in %.0fs unless confirmed: %s",
+			command.ChangeName(p.Generation), p.Who, p.Seconds, confirm)
 	}
 	for _, t := range r.Trials {
 		v.Item("trial      ", "%s may make new calls until %s (%s)", v.Name(t.Service), cli.Date(t.Until), cli.Until(&t.Until))

@@ -93,7 +93,11 @@ func printService(v cli.View, s api.ServiceExposure, named *namedExposure) {
 		v.Prose("It can look up %s.", cmp.Or(count.List(s.Lookups.Names, listedPeers), "no outside name"))
 	}
 	for _, p := range named.Unused {
-		v.Item("Allowed, but never used: ", "%s", permissionText(v, &p))
+		label := "Allowed, but never used: "
+		if p.Reason == exposure.HeldReason {
+			label = "Allowed, but held for review: "
+		}
+		v.Item(label, "%s", permissionText(v, &p))
 	}
 
 	var rows [][]string

@@ -121,13 +121,16 @@ func (t *traffic) add(u use, peers []identity.Peer) {
 // hostNames returns the names of a peer that is not a pod, the best first.
 func (u use) hostNames() []string { return append(slices.Clip(u.names), u.peer.Addr.String()) }
 
+// HeldReason is the reason of a permission that is excess although it was used, because its calls await a decision.
+const HeldReason = "held for review"
+
 // explanation returns the class of the permission that a use needs.
 func (u use) explanation() explanation {
 	switch e := u.edge; {
 	case e.Refused():
 		return explanation{api.ClassExcess, "denied in review"}
 	case e.Waits():
-		return explanation{api.ClassExcess, "held for review"}
+		return explanation{api.ClassExcess, HeldReason}
 	case e.Passed() > 0:
 		return explanation{class: api.ClassUsed}
 	case u.declared:
