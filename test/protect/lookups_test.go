@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"net/netip"
 	"os"
 	"path/filepath"
@@ -215,9 +216,12 @@ func TestProtectRestrictsLookups(t *testing.T) {
 	s.resolves("api.vendor.example", true)
 
 	// The advice for a new name allows its lookup, and then the port that the call really has.
-	for _, port := range []uint16{443, 8443} {
-		dnstest.Serve(t, "/run/netns/"+s.Outside.NetNS, netip.AddrPortFrom(vendorAddr, port))
-	}
+	partner := netip.MustParseAddrPort("198.51.100.8:8443")
+	s.must(s.AddOutside(t.Context(), partner.Addr()))
+	dnstest.Serve(t, "/run/netns/"+s.Outside.NetNS, partner)
+	zone := maps.Clone(*s.resolver.Zone.Load())
+	zone["new.partner.example"] = partner.Addr()
+	s.resolver.Zone.Store(&zone)
 	s.resolves("absent.example", false)
 	s.resolves("new.partner.example", false)
 	s.await("bulkhead alerts -o json", "looks up new.partner.example,")
@@ -233,10 +237,10 @@ func TestProtectRestrictsLookups(t *testing.T) {
 	s.run(0, regexp.MustCompile(`bulkhead allow \S+ new.partner.example lookup`).FindString(alerts))
 	s.resolves("new.partner.example", true)
 	s.run(3, "bulkhead explain shop/db new.partner.example 443")
-	s.run(1, fmt.Sprintf("nsenter --net=%s timeout 2 bash -c '</dev/tcp/%s/8443' || exit 1", s.db, vendorAddr))
+	s.run(1, fmt.Sprintf("nsenter --net=%s timeout 2 bash -c '</dev/tcp/%s/8443' || exit 1", s.db, partner.Addr()))
 	s.await("bulkhead alerts -o json", " new.partner.example:TCP/8443")
 	s.run(0, regexp.MustCompile(`bulkhead allow \w+ new.partner.example:TCP/8443`).FindString(s.run(0, "bulkhead alerts -o json")))
-	dnstest.Dial(t, s.db, "tcp", netip.AddrPortFrom(vendorAddr, 8443))
+	dnstest.Dial(t, s.db, "tcp", partner)
 	s.run(3, "bulkhead explain shop/db new.partner.example 443")
 
 	s.run(0, "bulkhead allow shop/db unrelated.example lookup", "DNS lookups of unrelated.example by shop/db")
@@ -252,7 +256,7 @@ func TestProtectRestrictsLookups(t *testing.T) {
 	}
 	s.run(0, "bulkhead policy get shop/db-lookups -o json", `"shop/db"`)
 	s.run(0, "bulkhead exposure shop/db", "can look up _ldap._tcp.corp.example")
-	s.run(3, "bulkhead deny shop/db api.vendor.example lookup", "allowed by shop/db egress")
+	s.run(3, "bulkhead deny shop/db new.partner.example lookup", "allowed by shop/db egress")
 	s.run(0, s.printed(out, "To revert this change:"))
 	s.resolves("unrelated.example", true)
 }
