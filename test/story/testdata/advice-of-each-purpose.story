@@ -23,4 +23,7 @@ bulkhead mode --all learn
 follow-advice enforce 0
 stranger shop/api shop/web 8080
 show-alert 0
+call-closed-ports shop/api shop/db
+await-alert port-scan
+bulkhead alerts
 follow-advice quarantine 0
