@@ -21,7 +21,7 @@ import (
 // match. In it, groups 4 and 5 are the ends of a call, and group 6 is set if the command names its own namespace, or all.
 var suggestion = regexp.MustCompile(
 	`(?m)^[-+ ]*#.*$|[ =]'(?:[^'\n]|'\\'')*'|` +
-		`(^|[ ("\x60])(?:kubectl )?bulkhead ([a-z][a-z-]*)((?: (\S+) (\S+) (?:\w+/[\d-]+|lookup))?( -[nA] )?)`)
+		`(^|[ ("\x60])(?:kubectl )?bulkhead ([a-z][a-z-]*)((?: (\S+) (\S+) (?:\w+/[\d-]+|lookup))?( -[nA]\b)?)`)
 
 // adaptSuggestions determines how suggested commands must begin.
 func (env *Env) adaptSuggestions(cmd *cobra.Command) {

@@ -12,6 +12,7 @@ func TestSuggestionsRepeatTheNamespaceWhereItApplies(t *testing.T) {
 		"ops/mon 198.51.100.20 TCP/443":   false,
 		"ops/mon api.example lookup":      false,
 		"shop/web ops/db TCP/5432 -n ops": false,
+		"-A":                              false,
 	} {
 		want := "run: kubectl bulkhead allow " + arguments
 		if repeats {
