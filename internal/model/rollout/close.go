@@ -38,6 +38,10 @@ func (r *Run) closing(service string) Suggestion {
 	if r.Opts.Namespace == "" {
 		r = r.withinApplication(r.Facts.applicationOf(service))
 	}
+
+	// This is composed before any step has stored an answer, so it repeats only those of the command line.
+	r = r.within(r.Opts.Scope, r.Opts.Selects)
+	r.Opts.Answers = r.given
 	return r.Again(r.Command().Flag("--close"))
 }
 

@@ -68,12 +68,13 @@ type Run struct {
 	undecided []*wideness                     // the open ones
 	trials    []*narrowTrial
 
+	given         proposal.Answers    // the answers before any call of [Run.SetAnswers]
 	riskSentences map[string]Sentence // by their text
 }
 
 // NewRun returns a run without facts.
 func NewRun(o Options, advisor Advisor) *Run {
-	r := &Run{Opts: &o, Advisor: advisor, riskSentences: map[string]Sentence{}}
+	r := &Run{Opts: &o, Advisor: advisor, given: o.Answers, riskSentences: map[string]Sentence{}}
 	r.SetAnswers(o.Answers)
 	return r
 }
