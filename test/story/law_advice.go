@@ -42,7 +42,9 @@ func (k *checker) adviceIsStated(t *turn, c *command) {
 	for _, line := range commandsIn("", c.document()) {
 		words := advice{Command: line}.parts()[0]
 		if words != nil && !placeholder.MatchString(line) {
-			isStated := slices.ContainsFunc(list, func(a advice) bool { return a.has(parseCommand(words)) })
+			// The fields of a daemon lack the --namespace that the plugin repeats in its advice.
+			inNamespace := parseCommand(slices.Concat(words, []string{"-n", c.project()}))
+			isStated := slices.ContainsFunc(list, func(a advice) bool { return a.has(parseCommand(words)) || a.has(inNamespace) })
 			k.require(t, "unstated", isStated, "the result suggests %q, and no advice states its purpose; it has %v", line, list)
 		}
 	}

@@ -91,6 +91,9 @@ func (p *player) decisions() decisions {
 func planOf(c *command) string {
 	lines := []string{fmt.Sprint("exit code ", c.code, ", done ", c.Done)}
 	for _, s := range c.Steps {
+		// The second node of a cluster is the first to which a new policy can close a service.
+		closesToNodes := func(x permissionChange) bool { return x.Peer == "other nodes" && x.Gains == "" }
+		s.Effect.Changes = slices.DeleteFunc(slices.Clone(s.Effect.Changes), closesToNodes)
 		lines = append(lines, fmt.Sprint("step ", s.Action, s.Services, " ", string(toJSON(s.Effect))))
 	}
 	for _, q := range c.Questions {
