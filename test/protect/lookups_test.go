@@ -234,7 +234,7 @@ func TestProtectRestrictsLookups(t *testing.T) {
 	s.run(0, "bulkhead status --details", " lookup")
 	id := regexp.MustCompile(`"id": ?"(\w+)"`).FindStringSubmatch(alerts)[1]
 	s.run(0, "bulkhead allow "+id+" new.partner.example --dry-run", "443 is assumed", "TCP/443")
-	s.run(0, regexp.MustCompile(`bulkhead allow \S+ new.partner.example lookup`).FindString(alerts))
+	listed := s.run(0, regexp.MustCompile(`bulkhead allow \S+ new.partner.example lookup`).FindString(alerts))
 	s.resolves("new.partner.example", true)
 	s.run(3, "bulkhead explain shop/db new.partner.example 443")
 	s.run(1, fmt.Sprintf("nsenter --net=%s timeout 2 bash -c '</dev/tcp/%s/8443' || exit 1", s.db, partner.Addr()))
@@ -257,6 +257,10 @@ func TestProtectRestrictsLookups(t *testing.T) {
 	s.run(0, "bulkhead policy get shop/db-lookups -o json", `"shop/db"`)
 	s.run(0, "bulkhead exposure shop/db", "can look up _ldap._tcp.corp.example")
 	s.run(3, "bulkhead deny shop/db new.partner.example lookup", "allowed by shop/db egress")
+
+	// The step that wrote the list cannot be undone while the list has a later name.
+	s.run(3, s.printed(out, "To revert this change:"), "conflicts with the later change")
+	s.run(0, s.printed(listed, "To revert this change:"))
 	s.run(0, s.printed(out, "To revert this change:"))
 	s.resolves("unrelated.example", true)
 }
