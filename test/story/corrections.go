@@ -95,7 +95,8 @@ var corrections = []*correction{
 		since: "v0.9.0", commands: "`alerts ack`",
 		result: "It exits with 0 for the alert about the emergency switch, which stays open until the switch is lifted.",
 		explains: func(d difference) bool {
-			return d.in("alerts ack") && d.exits(exitRefused, 0) && strings.Contains(d.current.stdout, `"staysOpen"`)
+			// The tool of v0.8.0 does not print the field staysOpen, so only its refusal names the alert.
+			return d.in("alerts ack") && d.exits(exitRefused, 0) && strings.Contains(d.previous.outcome(), "stays open while the emergency switch is on")
 		},
 	},
 	{
@@ -236,7 +237,7 @@ var corrections = []*correction{
 		since: "v0.8.0", commands: "`alerts`",
 		result: "It lists an alert of the kind `emergency` while the emergency switch is on.",
 		explains: func(d difference) bool {
-			acksOneMore := d.in("alerts ack") && len(d.current.args) > len(d.previous.args) && strings.Contains(d.current.stdout, `"staysOpen"`)
+			acksOneMore := d.in("alerts ack") && len(d.current.args) == len(d.previous.args)+1
 			return d.in("alerts") && d.added("")["kind"] == "emergency" || acksOneMore && d.isOfJSON()
 		},
 	},
