@@ -374,11 +374,24 @@ func (p *player) names(c *command, x call) bool {
 		return false
 	}
 	if !c.fromAlert() {
+		if c.args[1] == "dns" && p.asksAnotherResolver(x) {
+			return false
+		}
 		first, last := parsePorts(c.args[2])
 		return first <= x.port && x.port <= last && p.includes(c.args[0], c.project(), x.client) && p.includes(c.args[1], c.project(), x.server)
 	}
 	// A call by address has no edge left once its pod has looked the name up. Denying it also blocks that name.
 	return slices.ContainsFunc(c.Edges, p.isEdgeOf(x)) || c.denies() && slices.ContainsFunc(c.Calls, p.isEdgeOf(x))
+}
+
+// asksAnotherResolver reports whether a call goes to the first resolver of the story, which no pod of its client has as its
+// own any more. The word dns does not stand for such an upstream.
+func (w *world) asksAnotherResolver(x call) bool {
+	s := w.named(x.client, "")
+	if s == nil || len(s.pods) == 0 || x.server != w.zone.family.router {
+		return false
+	}
+	return !slices.ContainsFunc(s.pods, func(p *pod) bool { return p.resolver.String() == x.server })
 }
 
 // fromAlert reports whether the arguments are the ID of an alert and its subjects, which are no ports.
