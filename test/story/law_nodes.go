@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 )
 
 // decisions are the results of the commands that rest on what the nodes have observed, by command.
@@ -43,6 +44,7 @@ func (p *player) acrossReplacement(verb, node string, happen func(t *turn)) {
 		p.repeatCalls() // what those calls teach is no effect of the replacement
 	}
 	before := p.decisions()
+	p.lastTurn = time.Now() // the numbers that it has listed are handed over like an observation
 	t := p.change(verb, func(t *turn) {
 		happen(t)
 		p.lastNews = t.began

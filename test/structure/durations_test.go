@@ -60,6 +60,7 @@ var sameEvent = map[string]string{
 	"internal/node/share/kubesync.maxCommitWait": "a busy controller does not pause between its commits",
 	"internal/node/share/kubesync.recentWrite":   "a write that only removes fields leaves the time of an earlier one in the object",
 	"internal/node/share/kubesync.sameChange":    "kubectl writes objects one by one, and does not mark the last",
+	"internal/node/share/kubesync.sameEdit":      "a change does not record the versions of its objects",
 
 	"internal/protocol/dnspacket.fragmentTime": "IPv4 reuses the identification of fragments",
 }

@@ -140,5 +140,6 @@ func (q *Service) ObjectHistory(ctx context.Context) (api.ObjectHistory, error) 
 	if err != nil {
 		q.Log.Warn("recorded changes not read", "err", err)
 	}
-	return history.WithKept(history.WithRecorded(out, recorded.Changes), q.Kubernetes.KeptChanges()), nil
+	out = history.WithKept(history.WithRecorded(out, recorded.Changes), q.Kubernetes.KeptChanges())
+	return q.Kubernetes.AgreeOnNumbers(out), nil
 }

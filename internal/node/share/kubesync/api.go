@@ -138,6 +138,7 @@ func NewAPI(e env.Env, desired *desired.State, dp *dataplane.Manager, inventory 
 	}
 	k.inventory.kubernetes = k
 	k.history.kept = ledger.Register(e.Ledger, "changes", keptRules)
+	k.history.listed = ledger.Register(e.Ledger, "numbers", listedRules)
 	k.history.since = uint64(k.now().Unix()) - 1 // changes are numbered by their time; see nextNumber
 	if k.gatesNode() {
 		k.health.Block("kubernetes", "pods and policies have not been read from the Kubernetes API yet; see bulkhead status")

@@ -40,6 +40,7 @@ type history struct {
 
 	recorded func(*desired.Plan, api.RecordedChange) // see OnChange
 	kept     *ledger.Table[api.ObjectChange]         // nil on a single node
+	listed   *ledger.Table[listedChange]             // by number; nil on a single node
 }
 
 // History returns the recent changes to policies and mode labels. A change is recorded after it becomes active, so

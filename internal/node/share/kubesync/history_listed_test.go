@@ -1,0 +1,77 @@
+package kubesync
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/env/envtest"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/ledger"
+)
+
+// parseChanges reads changes, oldest first, such as "100:web,db 101:cache". A name with "=" is a mode.
+func parseChanges(text string) (out []api.ObjectChange) {
+	for _, field := range slices.Backward(strings.Fields(text)) {
+		number, names, _ := strings.Cut(field, ":")
+		n, _ := strconv.ParseUint(number, 10, 64)
+		c := api.ObjectChange{Number: n, Time: time.Unix(int64(n), 0)}
+		for name := range strings.SplitSeq(names, ",") {
+			if namespace, mode, isMode := strings.Cut(name, "="); isMode {
+				c.Modes = append(c.Modes, api.ModeEdit{ModeLabel: api.ModeLabel{Namespace: namespace, Mode: mode}})
+			} else {
+				c.Policies = append(c.Policies, api.PolicyEdit{PolicyName: api.PolicyName{Name: name}})
+			}
+		}
+		out = append(out, c)
+	}
+	return out
+}
+
+func formatChanges(changes []api.ObjectChange) string {
+	var fields []string
+	for _, c := range slices.Backward(changes) {
+		var names []string
+		for _, e := range c.Policies {
+			names = append(names, e.Name)
+		}
+		for _, e := range c.Modes {
+			names = append(names, e.Namespace+"="+e.Mode)
+		}
+		fields = append(fields, fmt.Sprint(c.Number, ":", strings.Join(names, ",")))
+	}
+	return strings.Join(fields, " ")
+}
+
+func TestListedNumbersHoldOnAllNodes(t *testing.T) {
+	for _, c := range []struct{ name, first, second, want string }{
+		{"the second has joined two changes", "100:web 101:db 105:dns", "100:web,db 105:dns", "100:web 101:db 105:dns"},
+		{"the second has split a change", "100:web,db 105:dns", "100:web 101:db 105:dns", "100:web,db 105:dns"},
+		{"a deletion a second later", "100:web", "101:web", "100:web"},
+		{"a mode before a policy", "100:shop=alert 101:web", "100:web,shop=alert", "100:shop=alert 101:web"},
+		{"a change goes on after it was listed", "100:web", "100:web,db", "100:web,db"},
+		{"a later change has a listed number", "100:web 101:db", "100:web,db 101:dns 102:web", "100:web 101:db 102:dns 103:web"},
+		{"an object is edited again", "100:web,db", "100:web 101:db,web", "100:web,db 101:web"},
+		{"the first has started after an equal edit", "111:web", "100:web 110:web", "100:web 111:web"},
+		{"an equal edit much later", "100:web", "300:web", "300:web"},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			e := envtest.New(t, func() time.Time { return time.Unix(400, 0) })
+			table := ledger.Register(ledger.New(e.Store, e.Hub, e.Log, e.Now), "numbers", listedRules)
+			list := func(own string) string {
+				changes := parseChanges(own)
+				started := changes[len(changes)-1].Number - 5
+				return formatChanges(agreeOnNumbers(table, changes, started))
+			}
+
+			for _, step := range [][2]string{{c.first, c.first}, {c.second, c.want}, {c.first, c.first}, {c.second, c.want}} {
+				if got := list(step[0]); got != step[1] {
+					t.Fatalf("the node with %q lists %q, want %q", step[0], got, step[1])
+				}
+			}
+		})
+	}
+}
