@@ -6,6 +6,7 @@ import (
 	"io"
 	"net/netip"
 	"path/filepath"
+	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -13,6 +14,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli/alertcmd"
+	"github.com/bulkhead-firewall/bulkhead/internal/cli/nodecmd"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli/viewtest"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/nodetest"
 	"github.com/bulkhead-firewall/bulkhead/internal/testkit/wait"
@@ -130,6 +132,19 @@ func TestQuarantineRendersItsJSON(t *testing.T) {
 		}
 		if len(r.Advice) != 1 || r.Advice[0].Purpose != advice.Release || !slices.Equal(r.Advice[0].Services, []string{h.stored("shop/between")}) {
 			t.Fatalf("got the advice %+v, want the release of the service", r.Advice)
+		}
+
+		var status nodecmd.StatusResult
+		_, out := h.run("status -o json")
+		if err := json.Unmarshal([]byte(out), &status); err != nil {
+			t.Fatal(err)
+		}
+		var stated []advice.Advice
+		for _, n := range status.Notices {
+			stated = append(stated, n.Advice...)
+		}
+		if !slices.ContainsFunc(stated, func(a advice.Advice) bool { return reflect.DeepEqual(a, r.Advice[0]) }) {
+			t.Errorf("status advises %+v, want also %+v", stated, r.Advice[0])
 		}
 
 		h.must(strings.TrimPrefix(r.Advice[0].Command, "bulkhead ") + " --yes")

@@ -11,8 +11,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/spf13/cobra"
-
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli/changecmd"
@@ -48,18 +46,6 @@ func (h *liveHost) runChange(line string) (stdout, all string) {
 		h.t.Fatalf("%s: exit code %d, want 0\n%s", line, code, &both)
 	}
 	return out.String(), both.String()
-}
-
-// changeWords returns the words that a command on this host gets.
-func (h *liveHost) changeWords() cli.Platform {
-	env := cli.NewEnv(nil, io.Discard, io.Discard)
-	root := &cobra.Command{}
-	env.GlobalFlags(root)
-	if err := root.PersistentFlags().Set("socket", filepath.Join(h.dir, "s")); err != nil {
-		h.t.Fatal(err)
-	}
-	env.RawClient().Close()
-	return env.Platform()
 }
 
 // changeText decodes the JSON of a command, and prints it.
@@ -138,7 +124,7 @@ func TestChangesRenderTheirJSON(t *testing.T) {
 			_, text := forPeople.runChange(step.line)
 			document, _ := forScripts.runChange(step.line + " -o json")
 
-			got, want := stable(forPeople, text), stable(forScripts, step.text(t, forScripts.changeWords(), document))
+			got, want := stable(forPeople, text), stable(forScripts, step.text(t, platformOf(forScripts), document))
 			if got != want {
 				t.Errorf("compose %t, %s: got\n%s\nwant the text of its JSON\n%s", compose, step.line, got, want)
 			}

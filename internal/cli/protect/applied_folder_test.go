@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"k8s.io/apimachinery/pkg/util/intstr"
+
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/policytext"
 	"github.com/bulkhead-firewall/bulkhead/policy"
@@ -195,4 +197,21 @@ func TestMergedListOutlastsItsHistory(t *testing.T) {
 	s.command("policy apply --yes -f " + dir)
 	s.expectLookup("after the file", "updates.example", true)
 	s.expectLookup("after the file", "secret.example", false)
+}
+
+// The step keeps the calls that the node has made. A rule for the node that came from a file still ends with that file.
+func TestFileRemovesItsOwnRuleForTheNode(t *testing.T) {
+	s, _, deploy := newDeployedShop(t)
+	fromNode := func(p *policy.Policy) {
+		port := intstr.FromInt32(int32(nodeQuery.port))
+		rule := policy.Rule{Peers: []policy.Peer{{Network: policy.NetworkNode}}, Ports: []policy.Port{{Port: &port}}}
+		p.Spec.Ingress = append(p.Spec.Ingress, rule)
+	}
+	s.editDB(fromNode)
+	s.takeOptional("--close-node")
+	s.expect(true, scrape, nodeQuery)
+
+	s.command(deploy)
+	s.expect(true, scrape)
+	s.expect(false, nodeQuery)
 }

@@ -2,6 +2,7 @@ package rollout
 
 import (
 	"testing"
+	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/flow"
@@ -29,5 +30,17 @@ func TestOnlyCallsOfATrialAreAllowedTogether(t *testing.T) {
 		if d := list[0]; d.Passed != tt.passed || d.KeptByTrial() != tt.kept {
 			t.Errorf("%s: got passed %t and kept %t, want %t and %t", tt.name, d.Passed, d.KeptByTrial(), tt.passed, tt.kept)
 		}
+	}
+}
+
+func TestCallPassesInATrialAfterItWasBlocked(t *testing.T) {
+	edge := api.Edge{Client: "shop/migrate", Server: "shop/db", Protocol: "TCP", Port: 5432, Count: 2, Denied: 7}
+	held := api.HeldEdge{Edge: edge, State: StateHeld, Waiver: string(flow.ByTemporaryRule), DeniedBy: []string{"shop/db"}}
+	until := time.Now().Add(time.Hour)
+	f := &Facts{Review: api.Review{Held: []api.HeldEdge{held}}, Trials: []api.Policy{{Trial: "shop/migrate", Expires: &until}}}
+
+	list, _ := f.denials(&Options{Selects: func(string) bool { return true }})
+	if d := list[0]; !d.Passed || d.Times() != edge.Count {
+		t.Errorf("got passed %t, %d times; want that it passed %d times", d.Passed, d.Times(), edge.Count)
 	}
 }

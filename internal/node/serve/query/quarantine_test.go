@@ -44,4 +44,13 @@ func TestQuarantineNeedsConfirmation(t *testing.T) {
 			t.Errorf("%+v: got %q, %t, want %q, %t", tt.report, got, lasting, tt.want, tt.lasting)
 		}
 	}
+
+	// Only v0.8.0 follows both an order and the request that records it.
+	for release, c := range map[string]struct{ orders, skips bool }{"v0.7.0": {}, "v0.8.0": {true, false}, "v0.9.0": {true, true}} {
+		report := with(c.orders, state.Rules{})
+		report.SkipsOrdered = c.skips
+		if got := followsBoth(state.NewTable(s, map[string]state.Report{"b": report}), w); got != (release == "v0.8.0") {
+			t.Errorf("a node of %s follows both: %t", release, got)
+		}
+	}
 }
