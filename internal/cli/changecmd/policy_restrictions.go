@@ -187,8 +187,7 @@ func removedShadow(c api.GenerationChange) *policy.Policy {
 // storedListName returns SERVICE-lookups with the stored name of its service, such as default/shop-db-lookups for
 // shop/db-lookups. It returns the name of a policy, and any other name, unchanged.
 func (a *app) storedListName(ctx context.Context, all []api.Policy, name string) string {
-	const suffix = "-lookups"
-	service, isList := strings.CutSuffix(name, suffix)
+	service, isList := strings.CutSuffix(name, permit.LookupPolicySuffix)
 	if !isList || slices.ContainsFunc(all, func(p api.Policy) bool { return hasName(p, name) }) {
 		return name
 	}
@@ -196,7 +195,7 @@ func (a *app) storedListName(ctx context.Context, all []api.Policy, name string)
 		return name
 	}
 	if m, err := a.FindServices(ctx, service); err == nil && len(m.Services) == 1 {
-		return m.Services[0].Service.String() + suffix
+		return m.Services[0].Service.String() + permit.LookupPolicySuffix
 	}
 	return name
 }

@@ -75,7 +75,7 @@ func servicesOf(p api.Policy) []string { return slices.Concat(p.Selects, p.Stopp
 
 // isAdoptable reports whether p, which may be nil, is a policy that commands add beside those of a service.
 func isAdoptable(p *policy.Policy) bool {
-	return policytext.IsSeparate(p) || permit.IsLookupPolicy(p) && strings.HasSuffix(p.Name, "-lookups")
+	return policytext.IsSeparate(p) || permit.IsLookupPolicy(p) && strings.HasSuffix(p.Name, permit.LookupPolicySuffix)
 }
 
 // adoptable returns the file for an active policy, without the metadata of other tools. It is empty unless the policy is a

@@ -36,10 +36,13 @@ func LookupPolicy(s identity.Service, selector *metav1.LabelSelector, names []st
 	return policy.Policy{
 		Kind:      policy.KindPolicy,
 		Namespace: s.Namespace,
-		Name:      name + "-lookups",
+		Name:      name + LookupPolicySuffix,
 		Spec:      policy.Spec{NoIsolation: true, PodSelector: *selector, Lookups: &policy.Lookups{Names: names}},
 	}
 }
+
+// LookupPolicySuffix ends the name of a [LookupPolicy].
+const LookupPolicySuffix = "-lookups"
 
 var notInLookupPolicyName = regexp.MustCompile(`[^a-z0-9-]+`)
 
