@@ -14,10 +14,10 @@ import (
 // A new key is no difference. The order of a list is none either, because most lists are ordered by time.
 
 // varyingKeys have values that depend on the build, the machine or timing. They may even be zero, and so absent.
-var varyingKeys = []string{"version", "pid", "counters", "process", "passed"}
+var varyingKeys = []string{"version", "pid", "counters", "process", "passed", "lag"}
 
 // varyingPaths matches other values that vary, such as counts that include a repeated packet. They only have to be present.
-var varyingPaths = regexp.MustCompile(`\.(watched|token|seconds|count|bytes)$`)
+var varyingPaths = regexp.MustCompile(`\.(watched|token|seconds|count|bytes|kubernetes\.server)$`)
 
 // alertID matches the ID of an alert. That of some kinds depends on the time.
 var alertID = regexp.MustCompile(`^[0-9a-z]{6}$`)

@@ -43,7 +43,8 @@ func (p *player) acrossReplacement(verb, node string, happen func(t *turn)) {
 	if p.keepsCalling {
 		p.repeatCalls() // what those calls teach is no effect of the replacement
 	}
-	before := p.decisions()
+	addsSecond := len(p.hosts) == 1
+	before := p.decisions(addsSecond)
 	p.lastTurn = time.Now() // the numbers that it has listed are handed over like an observation
 	t := p.change(verb, func(t *turn) {
 		happen(t)
@@ -56,7 +57,7 @@ func (p *player) acrossReplacement(verb, node string, happen func(t *turn)) {
 	var after decisions
 	var differing []string
 	poll(patience/2, func() bool { // the other nodes take over its state when they notice
-		after = p.decisions()
+		after = p.decisions(addsSecond)
 		differing = filter(slices.Sorted(maps.Keys(before)), func(command string) bool {
 			return !after[command].follows(before[command], node)
 		})
@@ -72,7 +73,7 @@ func (p *player) acrossReplacement(verb, node string, happen func(t *turn)) {
 }
 
 // decisions runs those commands. None of them changes anything.
-func (p *player) decisions() decisions {
+func (p *player) decisions(addsSecondNode bool) decisions {
 	out := decisions{}
 	run := func(name string, essence func(*command) string, words ...string) {
 		c := p.execute(words...)
@@ -80,8 +81,9 @@ func (p *player) decisions() decisions {
 	}
 
 	protect := []string{"protect", "--dry-run", "--accept", risks, "-n", projects[0]}
-	run("protect", planOf, protect...)
-	run("protect --lookups", planOf, append(protect, "--lookups")...)
+	plan := func(c *command) string { return planOf(c, addsSecondNode) }
+	run("protect", plan, protect...)
+	run("protect --lookups", plan, append(protect, "--lookups")...)
 	if !p.team {
 		run("alerts", fieldOf("id"), "alerts")
 		run("policy history", fieldOf("number"), "policy", "history")
@@ -90,11 +92,11 @@ func (p *player) decisions() decisions {
 }
 
 // planOf returns what a run of protect would do and ask.
-func planOf(c *command) string {
+func planOf(c *command, addsSecondNode bool) string {
 	lines := []string{fmt.Sprint("exit code ", c.code, ", done ", c.Done)}
 	for _, s := range c.Steps {
 		// The second node of a cluster is the first to which a new policy can close a service.
-		closesToNodes := func(x permissionChange) bool { return x.Peer == "other nodes" && x.Gains == "" }
+		closesToNodes := func(x permissionChange) bool { return addsSecondNode && x.Peer == "other nodes" && x.Gains == "" }
 		s.Effect.Changes = slices.DeleteFunc(slices.Clone(s.Effect.Changes), closesToNodes)
 		lines = append(lines, fmt.Sprint("step ", s.Action, s.Services, " ", string(toJSON(s.Effect))))
 	}
