@@ -177,6 +177,16 @@ var corrections = []*correction{
 		explains: func(d difference) bool { return d.added(".steps[].rules")["reason"] == "api-server-agent" },
 	},
 	{
+		since: "v0.8.0", commands: "`protect --trial`",
+		result: "Any client may call a new service during its trial, if that service has no policy of its own.",
+		leaves: otherVerdicts,
+		explains: func(d difference) bool {
+			meta, _ := d.added(".steps[].policies")["metadata"].(object)
+			name, _ := meta["name"].(string)
+			return d.in("protect") && strings.HasPrefix(name, "trial-") && strings.HasSuffix(name, "-server")
+		},
+	},
+	{
 		since: "v0.8.0", commands: "`protect --lookups`",
 		result: "On a host, it merges the list into a policy that only commands have written, instead of keeping `SERVICE-lookups`.",
 		leaves: otherPolicies,

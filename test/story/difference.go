@@ -48,6 +48,16 @@ func (d difference) place() string {
 	return strings.TrimSpace(text + ": " + d.subject + " " + d.about)
 }
 
+// recursAs reports whether another play has the same difference. A word in which the previous release does not agree with
+// itself depends on timing, such as which of several concurrent calls an alert names.
+func (d difference) recursAs(again difference) bool {
+	want, _ := d.texts()
+	wantAgain, _ := again.texts()
+	isWord := !strings.ContainsAny(want, " \n") && !alertID.MatchString(want)
+	varies := isWord && withoutVaryingParts(want) != withoutVaryingParts(wantAgain) && d.got != nil
+	return again.place() == d.place() && !varies
+}
+
 func (d difference) String() string {
 	text := fmt.Sprintf("%s: got %s, want %s", d.place(), excerpt(d.got), excerpt(d.want))
 	if d.subject == ofExitCode {

@@ -197,7 +197,7 @@ func (r *twoReleases) require(t *testing.T, want *recording, with programs, fold
 		want = r.playPrevious(t, want.story, stepsOf(want.story), folder)
 		got, c = r.playCurrent(want, with, folder)
 		recurring = filter(recurring, func(d difference) bool {
-			recurs := slices.ContainsFunc(c.unlisted, func(again difference) bool { return again.place() == d.place() })
+			recurs := slices.ContainsFunc(c.unlisted, d.recursAs)
 			if !recurs {
 				t.Logf("did not recur: %v", d)
 				r.count("differences that did not recur", 1)
