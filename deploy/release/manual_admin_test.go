@@ -60,10 +60,10 @@ func rollOut(w *workstation) {
 	w.run(w.documented("kubectl bulkhead -n shop policy generate > policies.yaml"))
 	w.run(w.documented("kubectl apply -f policies.yaml"), "db created", "api created", "web created")
 	w.run("kubectl bulkhead policy apply -f policies.yaml --yes", "unchanged  Policy shop/db")
-	if out := w.run(w.documented("kubectl label namespace shop bulkhead.dev/mode=enforce --overwrite --dry-run=server")); strings.Contains(out, "would deny") {
+	if out := w.run(w.documented("kubectl label namespace shop bulkhead.dev/mode=enforce --overwrite --field-manager=bulkhead --dry-run=server")); strings.Contains(out, "would deny") {
 		w.t.Errorf("the generated policies deny recorded connections")
 	}
-	w.run(w.documented("kubectl label namespace shop bulkhead.dev/mode=enforce --overwrite"))
+	w.run(w.documented("kubectl label namespace shop bulkhead.dev/mode=enforce --overwrite --field-manager=bulkhead"))
 	w.awaitTraffic("shop", "web", "db", false)
 	w.awaitTraffic("shop", "web", "api", true)
 	w.awaitTraffic("shop", "api", "db", true)

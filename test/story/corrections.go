@@ -27,6 +27,10 @@ var corrections = []*correction{
 		},
 	},
 	{
+		since: "v0.9.0", commands: "`mode`, `policy history`",
+		result: "In Kubernetes, the field manager of every mode is `bulkhead` instead of `kubectl-bulkhead`, so Flux keeps it.",
+	},
+	{
 		since: "v0.9.0", commands: "`protect --close-node`",
 		result: "The time for which a service with probes waits excludes the time in which its daemon was down.",
 	},

@@ -120,7 +120,7 @@ func causesOf(changes []api.ObjectChange, commands []*cause) [][]*cause {
 // mayBePlugin reports whether a list of field managers has one of the plugin. A deletion has no manager.
 func mayBePlugin(managers string) bool {
 	names := strings.FieldsFunc(managers, func(r rune) bool { return r == ' ' || r == ',' })
-	return len(names) == 0 || slices.Contains(names, fieldManager) || slices.Contains(names, limitManager)
+	return len(names) == 0 || slices.Contains(names, fieldManager) || slices.Contains(names, lastingManager)
 }
 
 // isEdit reports whether the edit in an entry is the one that a daemon saw.

@@ -136,7 +136,7 @@ func (b *Cluster) apply(ctx context.Context, r api.ApplyRequest) (api.ApplyResul
 	if err != nil {
 		return api.ApplyResult{}, err
 	}
-	result.Warnings = slices.Concat(p.warnings, done.warnings, b.switchWarnings(ctx, p))
+	result.Warnings = slices.Concat(p.warnings, done.warnings, b.switchWarnings(ctx, p), b.claimEdited(ctx, edits))
 	if b.graphs.Load() != nil && len(r.Edits) > 0 {
 		result.Warnings = append(result.Warnings, b.awaitConditions(ctx, changes)...)
 	}

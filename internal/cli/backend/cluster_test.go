@@ -349,7 +349,7 @@ func TestOrderOfModeAndPolicy(t *testing.T) {
 		c := newCluster(t)
 		var first atomic.Value
 		c.setFailure(func(r *http.Request) int {
-			if q := r.URL.Query(); q.Get("fieldManager") == fieldManager && !q.Has("dryRun") {
+			if q := r.URL.Query(); q.Has("fieldManager") && !q.Has("dryRun") {
 				first.CompareAndSwap(nil, r.Method)
 			}
 			return 0

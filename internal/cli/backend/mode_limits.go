@@ -55,10 +55,6 @@ func (b *Cluster) carriedModes(ctx context.Context) (map[string]policy.Mode, err
 	return carried, err
 }
 
-// limitManager is the field manager of edits that set a limit or a quarantine, or change an object that a controller
-// applies. Flux removes the fields of managers whose names begin with "kubectl", and keeps those of others.
-const limitManager = "bulkhead"
-
 // changesLimit reports whether an edit sets or lifts the limit of a Namespace.
 func changesLimit(e edit) bool {
 	return e.isUpdate() && e.before.Kind == "Namespace" &&
@@ -69,7 +65,7 @@ func changesLimit(e edit) bool {
 // has set these. A controller leaves such keys alone, because they are not in its manifest.
 func isLiveLimit(e edit) bool {
 	removesOwnLabel := slices.ContainsFunc(e.before.ManagedFields, func(f metav1.ManagedFieldsEntry) bool {
-		return f.Manager == limitManager && e.isUpdate() && e.after.Labels[kube.ModeLabel] == "" && ownsChangedKey(f, e)
+		return f.Manager == lastingManager && e.isUpdate() && e.after.Labels[kube.ModeLabel] == "" && ownsChangedKey(f, e)
 	})
 	if !changesLimit(e) && !removesOwnLabel {
 		return false
@@ -81,7 +77,7 @@ func isLiveLimit(e edit) bool {
 		}
 	}
 	return !slices.ContainsFunc(e.before.ManagedFields, func(f metav1.ManagedFieldsEntry) bool {
-		return f.Manager != limitManager && f.Manager != fieldManager && ownsChangedKey(f, e)
+		return f.Manager != lastingManager && f.Manager != fieldManager && ownsChangedKey(f, e)
 	})
 }
 

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/policytext"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
@@ -36,10 +38,15 @@ func (b *Cluster) withModeRemedy(ctx context.Context, p *plan, err error) error 
 	case refusal.Patch != "":
 		out.Message += "; to end an outage now, " + strings.Join(b.waysOut(ctx, label), "; or ")
 	case refusal.Code == api.Denied:
-		if names := b.enforcingPolicies(ctx, label); len(names) > 0 {
+		names, managed := b.enforcingPolicies(ctx, label)
+		if len(managed) > 0 {
+			out.Message += fmt.Sprintf("; a live edit would be reverted for %s, so set %s=alert in your repository, or %s",
+				strings.Join(managed, ", "), policy.WorkloadModeAnnotation, allowBlocked(label.Namespace))
+		}
+		if len(names) > 0 {
 			out.Message += fmt.Sprintf("; to lower the mode that your own policies set for all pods that they select, "+
-				"run: kubectl -n %s annotate --overwrite %s %s=alert",
-				label.Namespace, strings.Join(names, " "), policy.WorkloadModeAnnotation)
+				"run: kubectl -n %s annotate --overwrite --field-manager=%s %s %s=alert",
+				label.Namespace, lastingManager, strings.Join(names, " "), policy.WorkloadModeAnnotation)
 		}
 	}
 	return &out
@@ -47,7 +54,7 @@ func (b *Cluster) withModeRemedy(ctx context.Context, p *plan, err error) error 
 
 // waysOut lists the ways to end an outage if a controller would revert a label, from the narrowest to the widest.
 func (b *Cluster) waysOut(ctx context.Context, refused api.ModeLabel) []string {
-	ways := []string{"allow the blocked calls, which this lists with their commands: kubectl " + command.Alerts().In(refused.Namespace).String()}
+	ways := []string{allowBlocked(refused.Namespace)}
 	ofService := api.ModeLabel{Namespace: refused.Namespace, Service: "SERVICE", Mode: refused.Mode}
 	if refused.Service == "" && b.ManagerOf(ctx, ofService) == "" {
 		ways = append(ways, "lower the mode of one service: kubectl "+command.Mode(refused.Namespace+"/SERVICE", refused.Mode).String())
@@ -55,15 +62,38 @@ func (b *Cluster) waysOut(ctx context.Context, refused api.ModeLabel) []string {
 	return append(ways, "turn on the emergency switch: kubectl bulkhead mode --all learn")
 }
 
-// enforcingPolicies returns kubectl's names of the policies that carry enforce for the subject of a label.
-func (b *Cluster) enforcingPolicies(ctx context.Context, l api.ModeLabel) (names []string) {
+// allowBlocked returns the way to end an outage that no controller reverts, and that needs no right to a Namespace.
+func allowBlocked(namespace string) string {
+	return "allow the blocked calls, which this lists with their commands: kubectl " + command.Alerts().In(namespace).String()
+}
+
+// enforcingPolicies returns kubectl's names of the policies that carry enforce for the subject of a label. Those whose mode
+// another tool would restore are in managed instead, with that tool.
+func (b *Cluster) enforcingPolicies(ctx context.Context, l api.ModeLabel) (names, managed []string) {
 	resources := map[string]string{policy.KindPolicy: "bhp", policy.KindNetworkPolicy: "netpol"}
 	policies, _ := b.daemon.Policies(ctx) // the caller reports the refusal either way
 	for _, p := range policies {
 		selects := l.Service == "" || slices.Contains(p.Selects, l.Namespace+"/"+l.Service)
-		if p.Namespace == l.Namespace && selects && policytext.ModeOf(p.YAML, policy.Key(nameOf(p))) == policy.Enforce {
-			names = append(names, resources[p.Kind]+"/"+p.Name)
+		if p.Namespace != l.Namespace || !selects || policytext.ModeOf(p.YAML, policy.Key(nameOf(p))) != policy.Enforce {
+			continue
+		}
+		name := resources[p.Kind] + "/" + p.Name
+		if tool := b.managerOfMode(ctx, nameOf(p)); tool != "" {
+			managed = append(managed, name+" by "+tool)
+		} else {
+			names = append(names, name)
 		}
 	}
-	return names
+	return names, managed
+}
+
+// managerOfMode returns the tool that would restore the mode of a policy, or "". Errors are left to that edit.
+func (b *Cluster) managerOfMode(ctx context.Context, name api.PolicyName) string {
+	live, err := b.find(ctx, name)
+	if err != nil || live == nil {
+		return ""
+	}
+	lowered := live.clone()
+	metav1.SetMetaDataAnnotation(&lowered.ObjectMeta, policy.WorkloadModeAnnotation, policy.AlertMode.String())
+	return managedBy(edit{live, lowered})
 }

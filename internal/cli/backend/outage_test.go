@@ -53,7 +53,7 @@ func TestOutageEndsInManagedNamespace(t *testing.T) {
 }
 
 func TestLabelThatOutlastsItsLimitCanBeRemoved(t *testing.T) {
-	c := newCluster(t, strings.Replace(managedShop("learn"), "kustomize-controller", limitManager, 1))
+	c := newCluster(t, strings.Replace(managedShop("learn"), "kustomize-controller", lastingManager, 1))
 	c.apply(modeOfShop(""))
 	c.wantMode("shop/db", "alert", api.ModeFromConfig)
 }
@@ -126,10 +126,28 @@ func TestForbiddenModeNamesOwnPolicies(t *testing.T) {
 		}
 		return 0
 	})
-	const want = "kubectl -n shop annotate --overwrite bhp/db bulkhead.dev/workload-mode=alert"
+	const want = "kubectl -n shop annotate --overwrite --field-manager=bulkhead bhp/db bulkhead.dev/workload-mode=alert"
 	for _, r := range []api.ApplyRequest{modeOfShop("alert"), {Mode: "alert", Services: []string{"shop/db"}}} {
 		if _, err := c.client.Apply(t.Context(), r); !api.HasCode(err, api.Denied) || !strings.HasSuffix(err.Error(), want) {
 			t.Errorf("got %v, want a denial with %q", err, want)
+		}
+	}
+}
+
+func TestForbiddenModeAdvisesNoEditThatFluxReverts(t *testing.T) {
+	const appliedByFlux = ", managedFields: [{manager: kustomize-controller, operation: Apply, " +
+		"fieldsV1: {'f:metadata': {'f:annotations': {'f:bulkhead.dev/workload-mode': {}}}}}]"
+	c := newCluster(t, dbPolicy("live", "a", carrying("enforce")), dbPolicy("git", "b", carrying("enforce")+appliedByFlux))
+	c.setFailure(func(r *http.Request) int {
+		if r.Method == http.MethodPatch {
+			return http.StatusForbidden
+		}
+		return 0
+	})
+	_, err := c.client.Apply(t.Context(), modeOfShop("alert"))
+	for _, want := range []string{"reverted for bhp/git by Flux", "kubectl bulkhead alerts -n shop", "=bulkhead bhp/live bulkhead.dev/"} {
+		if err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("got %v, want %q", err, want)
 		}
 	}
 }

@@ -87,21 +87,22 @@ func changesOnlyMetadata(e edit) bool {
 	return e.isUpdate() && reflect.DeepEqual(e.before.Spec, e.after.Spec) && !sameContent(e.before, e.after)
 }
 
+// ownsKey reports whether a field manager owns a label or an annotation.
+func ownsKey(f metav1.ManagedFieldsEntry, key string) bool {
+	return f.FieldsV1 != nil && bytes.Contains(f.FieldsV1.GetRawBytes(), []byte(`"f:`+key+`"`))
+}
+
 // ownsChangedKey reports whether the manifest of a field manager has a label or annotation that an edit changes.
 func ownsChangedKey(f metav1.ManagedFieldsEntry, e edit) bool {
-	owns := func(key string) bool {
-		return f.FieldsV1 != nil && bytes.Contains(f.FieldsV1.GetRawBytes(), []byte(`"f:`+key+`"`))
-	}
-
 	// A client-side apply records the manifest, which still has the keys that another client has overwritten since.
 	var recorded object
-	if owns(lastApplied) {
+	if ownsKey(f, lastApplied) {
 		_ = json.Unmarshal([]byte(e.before.Annotations[lastApplied]), &recorded) // without it, the managed fields decide
 	}
 
 	changes := func(before, after, manifest map[string]string) bool {
 		keys := slices.AppendSeq(slices.Collect(maps.Keys(before)), maps.Keys(after))
-		return slices.ContainsFunc(keys, func(key string) bool { return before[key] != after[key] && (owns(key) || manifest[key] != "") })
+		return slices.ContainsFunc(keys, func(key string) bool { return before[key] != after[key] && (ownsKey(f, key) || manifest[key] != "") })
 	}
 	return changes(e.before.Labels, e.after.Labels, recorded.Labels) || changes(e.before.Annotations, e.after.Annotations, recorded.Annotations)
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"maps"
 	"net/url"
 	"slices"
@@ -46,6 +47,8 @@ func (b *Cluster) quarantine(ctx context.Context, r api.QuarantineRequest) (api.
 	} else {
 		err = b.annotate(ctx, r)
 	}
+	fragile := b.replacementWarnings(ctx, r)
+	preview.Warnings = append(preview.Warnings, fragile...)
 	switch {
 	case err != nil || r.DryRun:
 		return preview, err
@@ -65,9 +68,35 @@ func (b *Cluster) quarantine(ctx context.Context, r api.QuarantineRequest) (api.
 		for i := range out.Quarantines {
 			out.Quarantines[i].Source = state.QuarantineByNamespace
 		}
+		out.Warnings = append(out.Warnings, fragile...)
 		err = withSuffix(err, "; the change is stored in the Namespace")
 	}
 	return out, err
+}
+
+// replacementWarnings names the Namespaces of a request that a controller overwrites as a whole, which lifts their quarantines.
+func (b *Cluster) replacementWarnings(ctx context.Context, r api.QuarantineRequest) (warnings []string) {
+	if r.Lift || r.Alert != "" {
+		return nil
+	}
+	orders, _ := state.QuarantineOrdersOf(r, time.Now()) // the request itself reports errors
+	namespaces := map[string]bool{}
+	for _, o := range orders {
+		namespaces[o.Namespace] = true
+	}
+	for _, name := range slices.Sorted(maps.Keys(namespaces)) {
+		live, err := b.get(ctx, namespaceObject(name))
+		if err != nil || live == nil {
+			continue
+		}
+		for _, c := range controllers {
+			if c.replaces != nil && c.replaces(live.Annotations) {
+				warnings = append(warnings, fmt.Sprintf("%s replaces the Namespace %s at its next sync, which lifts this quarantine; "+
+					"pause that sync, or remove Replace=true from the Namespace in your repository", c.name, name))
+			}
+		}
+	}
+	return warnings
 }
 
 // previewAsTeam previews a request from the ServiceGraphs. It returns the request with the workloads of its alert in
@@ -160,7 +189,7 @@ func (b *Cluster) annotate(ctx context.Context, r api.QuarantineRequest) error {
 }
 
 // patchQuarantines edits the annotation of one Namespace. It fails if that has changed since it was read. Tools such as
-// Argo CD and Flux keep the keys of [limitManager], so it is written even if they manage the Namespace.
+// Argo CD and Flux keep the keys of [lastingManager], so it is written even if they manage the Namespace.
 //
 // A lift first replaces its entry, so that the daemons learn its author. A second write then removes it.
 func (b *Cluster) patchQuarantines(ctx context.Context, namespace string, orders []state.QuarantineOrder, dryRun bool) error {
@@ -186,7 +215,7 @@ func (b *Cluster) patchQuarantines(ctx context.Context, namespace string, orders
 	}
 	metadata := map[string]any{"resourceVersion": version, "annotations": map[string]any{kube.QuarantineAnnotation: value}}
 	r := restclient.Request{
-		Path: namespaceObject(namespace).path(), Query: url.Values{"fieldManager": {limitManager}},
+		Path: namespaceObject(namespace).path(), Query: url.Values{"fieldManager": {lastingManager}},
 		Patch: types.MergePatchType, Body: map[string]any{"metadata": metadata},
 	}
 	if dryRun {

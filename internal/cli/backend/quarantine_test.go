@@ -58,3 +58,18 @@ func TestQuarantineIsAnAnnotation(t *testing.T) {
 		want(fmt.Sprintf("after %+v", step.request), step.count)
 	}
 }
+
+func TestQuarantineWarnsOfReplacedNamespace(t *testing.T) {
+	for options, warns := range map[string]bool{"Prune=false,Replace=true": true, "Prune=false": false} {
+		c := newCluster(t, "{apiVersion: v1, kind: Namespace, metadata: {name: shop, annotations: "+
+			"{argocd.argoproj.io/tracking-id: 'shop:/Namespace:shop', argocd.argoproj.io/sync-options: '"+options+"'}}}")
+		for _, r := range []api.QuarantineRequest{{DryRun: true}, {}, {Lift: true}} {
+			r.Services = []string{"shop/db"}
+			got, err := c.client.Quarantine(t.Context(), r)
+			warned := strings.Contains(strings.Join(got.Warnings, "\n"), "Argo CD replaces the Namespace shop")
+			if want := warns && !r.Lift; err != nil || warned != want {
+				t.Errorf("%s, %+v: got the warnings %q and error %v, want one: %t", options, r, got.Warnings, err, want)
+			}
+		}
+	}
+}

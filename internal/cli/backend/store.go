@@ -16,8 +16,6 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-const fieldManager = "kubectl-bulkhead"
-
 // get returns the live version of an object, or nil if it does not exist.
 func (b *Cluster) get(ctx context.Context, o *object) (*object, error) {
 	var live object
@@ -71,11 +69,8 @@ func (b *Cluster) send(ctx context.Context, e edit, dryRun bool) (edit, error) {
 	r := restclient.Request{
 		Method: http.MethodPut,
 		Path:   e.object().path(),
-		Query:  url.Values{"fieldManager": {fieldManager}},
+		Query:  url.Values{"fieldManager": {managerOf(e)}},
 		Body:   e.after,
-	}
-	if changesLimit(e) || e.isUpdate() && isTracked(e.before) {
-		r.Query.Set("fieldManager", limitManager)
 	}
 	if dryRun {
 		r.Query.Set("dryRun", metav1.DryRunAll)

@@ -1,6 +1,7 @@
 package changecmd
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -105,6 +106,10 @@ func (a *app) generate(cmd *cobra.Command, g *generateOptions) error {
 	}
 	if g.dir == "" {
 		return output()
+	}
+	if a.Backend != nil { // a controller is about to get these files, and often the Namespace with them
+		namespace, _, _ := strings.Cut(cmp.Or(service, g.namespace), "/")
+		a.warn(a.Backend.ClaimModes(cmd.Context(), namespace))
 	}
 	return a.WriteFolder(g.dir, output)
 }
