@@ -35,6 +35,10 @@ type PatchRequest struct {
 	// A rule is dormant while its end is open or has a wider rule, so no verdict changes.
 	Refused []string `json:"refused,omitempty"`
 
+	// Handover is a namespace, or "*" for all. It gets new NetworkPolicies for the learned calls that its present ones would
+	// deny without Bulkhead.
+	Handover string `json:"handover,omitempty"`
+
 	// Folder has the files that the patch is for. Their policies replace the active ones, and only they are edited.
 	Folder *Folder `json:"folder,omitempty"`
 	// Kubernetes edits the objects of the Kubernetes API instead of the policies that the nodes store.
@@ -81,8 +85,24 @@ type Patch struct {
 
 	Reworked []Reworked `json:"reworked,omitempty"` // for each of the request's Reworks
 
+	Stranded []StrandedCall `json:"stranded,omitempty"` // for the request's Handover
+
 	NodeClosings []NodeClosing `json:"nodeClosings,omitempty"` // for each service of the request's CloseNode whose node is open
 }
+
+// StrandedCall is a learned call that policy allows, and that the NetworkPolicies alone would deny at one end.
+type StrandedCall struct {
+	Connection
+	Service string `json:"service"` // at that end
+	Rule    string `json:"rule"`    // that the edits have for it: exact, wider or none
+}
+
+// The values of [StrandedCall.Rule].
+const (
+	RuleExact = "exact"
+	RuleWider = "wider" // it allows more than the active rules, or has addresses that may change
+	RuleNone  = "none"  // a NetworkPolicy cannot express the call
+)
 
 // NodeClosing describes the edits that make the node an ordinary client of one service.
 type NodeClosing struct {

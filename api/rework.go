@@ -51,4 +51,5 @@ type Reworked struct {
 	Added    []string           `json:"added,omitempty"`    // descriptions of the permissions that its additions wrote
 	Withheld []PermissionChange `json:"withheld,omitempty"` // the gains for which generated permissions were left out
 	Obstacle string             `json:"obstacle,omitempty"` // why it made no edit
+	Stranded []StrandedCall     `json:"stranded,omitempty"` // the calls for which its narrowed NetworkPolicies can have no rule
 }

@@ -20,7 +20,7 @@ var mainCommands = map[string][]string{
 		"policy", "status", "doctor",
 	},
 	"alerts": {"show", "ack", "mute"},
-	"policy": {"get", "apply", "delete", "generate", "simulate", "lint", "test", "convert"},
+	"policy": {"get", "apply", "delete", "generate", "simulate", "lint", "test", "convert", "handover"},
 }
 
 // shortenHelp limits the help to mainCommands, and adds the topic "help all".

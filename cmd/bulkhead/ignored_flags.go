@@ -32,9 +32,9 @@ var commandsUsing = map[flagGroups][]string{
 	allFlags: {
 		"allow", "deny", "exposure", "quarantine",
 		"alerts", "alerts show", "explain", "export", "flows", "flows forget", "flows import", "graph", "learn", "mode", "names",
-		"policy apply", "policy delete", "policy diff", "policy generate", "policy get", "policy history", "policy promote",
-		"policy rollback", "policy shadow", "policy simulate", "protect", "review", "review accept", "review refuse", "top", "trace",
-		"undo", "workloads", "alerts allow", "alerts block",
+		"policy apply", "policy delete", "policy diff", "policy generate", "policy get", "policy handover", "policy history",
+		"policy promote", "policy rollback", "policy shadow", "policy simulate", "protect", "review", "review accept", "review refuse",
+		"top", "trace", "undo", "workloads", "alerts allow", "alerts block",
 	},
 	outputFlag | connectionFlags: {
 		"adopt", "alerts ack", "alerts mute", "audit", "audit verify", "cluster forget", "cluster keys install", "cluster keys list",

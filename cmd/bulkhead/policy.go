@@ -26,6 +26,7 @@ func (a *app) policy() *cobra.Command {
 		changecmd.PolicyDelete(a.Env),
 		changecmd.PolicyShadow(a.Env),
 		changecmd.PolicyPromote(a.Env),
+		changecmd.PolicyHandover(a.Env),
 	)
 	policycmd.AddFileCommands(cmd, a.Env)
 	return cmd

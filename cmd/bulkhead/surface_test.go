@@ -18,8 +18,8 @@ var withoutDryRun = []string{
 	// These only read, or write local files.
 	"alerts", "alerts show", "audit", "audit verify", "cluster keys list", "cluster status", "doctor", "explain",
 	"exposure", "flows", "flows export", "graph", "learn", "names", "policy diff", "policy generate", "policy get",
-	"policy history", "policy lint", "policy shadow", "policy simulate", "review", "rules", "status", "support-bundle",
-	"top", "trace", "upgrade-check", "workloads",
+	"policy handover", "policy history", "policy lint", "policy shadow", "policy simulate", "review", "rules", "status",
+	"support-bundle", "top", "trace", "upgrade-check", "workloads",
 
 	// These change containers, alerts, members, keys or learned edges.
 	"adopt", "alerts ack", "alerts mute", "cluster forget", "cluster keys install", "cluster keys remove",

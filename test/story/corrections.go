@@ -27,6 +27,16 @@ var corrections = []*correction{
 		},
 	},
 	{
+		since: "v0.9.0", commands: "`protect`",
+		result: "In Kubernetes, narrowing a NetworkPolicy also writes the learned calls into [NetworkPolicies](../reference/previews.md#without-bulkhead), such as `SERVICE-calls`.",
+		leaves: otherPolicies,
+		explains: func(d difference) bool {
+			narrows := d.in("protect") && len(d.current.servicesOf("try-narrow", "narrow")) > 0
+			isHandedOver := strings.Contains(d.current.stdout, `"NetworkPolicy"`) && strings.HasPrefix(d.subject, ".steps[]")
+			return narrows && d.current.isInKubernetes() && isHandedOver
+		},
+	},
+	{
 		since: "v0.9.0", commands: "`mode`, `policy history`",
 		result: "In Kubernetes, the field manager of every mode is `bulkhead` instead of `kubectl-bulkhead`, so Flux keeps it.",
 	},

@@ -35,6 +35,9 @@ func PolicyGenerate(env *cli.Env) *cobra.Command { return (&app{env}).policyGene
 // PolicyGet returns the command "policy get".
 func PolicyGet(env *cli.Env) *cobra.Command { return (&app{env}).policyGet() }
 
+// PolicyHandover returns the command "policy handover".
+func PolicyHandover(env *cli.Env) *cobra.Command { return (&app{env}).policyHandover() }
+
 // PolicyHistory returns the command "policy history".
 func PolicyHistory(env *cli.Env) *cobra.Command { return (&app{env}).policyHistory() }
 

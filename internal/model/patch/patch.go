@@ -120,6 +120,9 @@ func New(s Source, r *api.PatchRequest) (*Builder, error) {
 		}
 	}
 	b.rework(r.Reworks)
+	if r.Handover != "" {
+		b.leave(r.Handover)
+	}
 	return b, nil
 }
 

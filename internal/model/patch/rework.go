@@ -3,13 +3,14 @@ package patch
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/exposure"
-	"github.com/bulkhead-firewall/bulkhead/internal/model/resolve"
+	"github.com/bulkhead-firewall/bulkhead/internal/rules/permit"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -27,6 +28,9 @@ func (b *Builder) rework(list []api.Rework) {
 		for _, e := range done.Edits {
 			out.Policies = append(out.Policies, api.PolicyName(e.Key))
 		}
+		if replaces := len(list[i].Add)+len(list[i].Promote) > 0; replaces && b.request.Kubernetes {
+			done.Added = append(done.Added, b.keepNarrowed(done.Edits, &out)...)
+		}
 		for _, x := range done.Added {
 			out.Added = append(out.Added, exposure.Describe(b.words(), x.Service, x.Permission))
 		}
@@ -37,6 +41,24 @@ func (b *Builder) rework(list []api.Rework) {
 		}
 		b.Patch.Reworked = append(b.Patch.Reworked, out)
 	}
+}
+
+// keepNarrowed hands over the calls of the services whose NetworkPolicies lose rules by some edits. It adds its policies
+// and the calls that they cannot express to a result, and returns the permissions that they add.
+func (b *Builder) keepNarrowed(edits []permit.Edit, out *api.Reworked) []permit.Part {
+	narrowed := b.Writer.NarrowedBy(edits)
+	if len(narrowed) == 0 {
+		return nil
+	}
+	h := b.Writer.NewHandover(b.remains)
+	calls := b.handOver(h, func(s identity.Service) bool { return narrowed[s] })
+	out.Stranded = slices.DeleteFunc(calls, func(c api.StrandedCall) bool { return c.Rule != api.RuleNone })
+	for _, key := range h.Edited {
+		if name := api.PolicyName(key); !slices.Contains(out.Policies, name) {
+			out.Policies = append(out.Policies, name)
+		}
+	}
+	return h.Added
 }
 
 // evidence implements [permit.Evidence].
@@ -74,12 +96,7 @@ func (v *evidence) Outside(s identity.Service, d policy.Direction) (out []policy
 	}
 
 	for _, e := range v.outside[serviceEnd{s, d}] {
-		seen := resolve.SeenEdge(v.b.Writer.View, e)
-		for _, client := range seen.Clients {
-			for _, server := range seen.Servers {
-				out = append(out, policy.Connection{Client: client, Server: server, Protocol: seen.Protocol, Port: seen.Port, Names: seen.Names})
-			}
-		}
+		out = append(out, connectionsOf(v.b.Writer.View, e, d)...)
 	}
 	return out
 }

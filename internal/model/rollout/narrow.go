@@ -38,6 +38,7 @@ func (r *Run) planNarrowing(ctx context.Context, list []*wideness) (plan Plan, e
 			r.addNarrowed(&plan, step, w, result)
 		}
 		step.Adds = append(step.Adds, result.Added...)
+		step.Risks = append(step.Risks, r.strandedRisk(result.Stranded)...)
 		if len(result.docs) > 0 {
 			step.Rules = append(step.Rules, result.written(rules[i])...)
 		}

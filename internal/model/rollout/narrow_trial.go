@@ -128,6 +128,7 @@ func (r *Run) planNarrowed(ctx context.Context, t *narrowTrial, busy map[string]
 	}
 
 	step.Adds = results[0].Added
+	step.Risks = r.strandedRisk(results[0].Stranded)
 	words := r.Facts.Words
 	for _, shadow := range t.shadows {
 		before := cmp.Or(r.Facts.active(shadow.Key()), &ActivePolicy{}).YAML
@@ -251,20 +252,17 @@ func (r *Run) unreadyToNarrow(service string) []Blocker {
 	return r.Facts.unready(m, r.Opts)
 }
 
-// endangersOtherEngine reports whether another engine would see a NetworkPolicy lose its rules. It would then deny the
-// calls that native policies and the built-in rule for DNS allow.
+// endangersOtherEngine reports whether another engine would see a NetworkPolicy lose its rules. It would then deny every
+// call that was not learned, whatever Bulkhead's modes and policies allow later.
 func (r *Run) endangersOtherEngine(plan *Plan, step *Step) bool {
 	if !slices.ContainsFunc(step.Change.Docs, func(d Document) bool { return d.Key.Kind == policy.KindNetworkPolicy }) {
 		return false
 	}
-	if obstacle := r.Facts.engineObstacle(); obstacle != "" {
+	obstacle := r.Facts.engineObstacle()
+	if obstacle != "" {
 		plan.Waitf("", "%s", obstacle)
-		return true
 	}
-	if r.Opts.Kubernetes {
-		step.Risks = append(step.Risks, unknownEngine)
-	}
-	return false
+	return obstacle != ""
 }
 
 // engineObstacle names an engine that is known to enforce NetworkPolicies too, with the remedy, or returns "".

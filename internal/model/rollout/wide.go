@@ -158,8 +158,12 @@ func (r *Run) planWide(ctx context.Context) (plan Plan, err error) {
 			busy[service] = busy[service] || (isWritten && len(step.Change.Docs) > 0)
 		}
 	}
+	stranded, err := r.strandedBy(ctx, r.undecided)
+	if err != nil {
+		return plan, err
+	}
 	for _, w := range r.undecided {
-		r.Report.WideQuestions = append(r.Report.WideQuestions, r.describeWide(ctx, w, busy))
+		r.Report.WideQuestions = append(r.Report.WideQuestions, r.describeWide(ctx, w, busy, stranded))
 	}
 
 	for _, t := range r.trials {

@@ -8,7 +8,9 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/exposure"
+	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/policytext"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -21,6 +23,8 @@ type WideQuestion struct {
 	Open     []string `json:"open,omitempty"`     // the directions that no policy of its service isolates
 	Risks    []string `json:"risks,omitempty"`    // of the answer narrow
 
+	Stranded []api.StrandedCall `json:"stranded,omitempty"` // the calls that the narrowed NetworkPolicies cannot express
+
 	// Premature is set if this run could not store an answer, because it has other steps for those policies, or if the
 	// calls that were seen cannot be assessed before a service has started and run its jobs.
 	Premature bool `json:"premature,omitempty"`
@@ -29,8 +33,7 @@ type WideQuestion struct {
 const (
 	onlyPatches     = "another tool manages %s, so narrowing only prints a patch for it"
 	futureWorkloads = "%s still restricts future %ss, which lose these permissions too"
-	unknownEngine   = "if your network plugin also enforces NetworkPolicies, do not narrow them: " +
-		"it would block calls that only Bulkhead's policies then allow"
+	strandedCalls   = "a NetworkPolicy cannot express these calls, so another engine would block them, now or after you remove Bulkhead: %s"
 )
 
 func (r *Run) wideChoices() []api.Choice {
@@ -89,8 +92,9 @@ func (r *Run) anyService(w *wideness, matches func(*Service) bool) bool {
 	return slices.ContainsFunc(r.Report.Services, func(s *Service) bool { return slices.Contains(w.services, s.Name) && matches(s) })
 }
 
-// describeWide describes an open question. busy has the services whose policies other steps write.
-func (r *Run) describeWide(ctx context.Context, w *wideness, busy map[string]bool) WideQuestion {
+// describeWide describes an open question. busy has the services whose policies other steps write, and stranded is
+// the result of [Run.strandedBy].
+func (r *Run) describeWide(ctx context.Context, w *wideness, busy map[string]bool, stranded []api.StrandedCall) WideQuestion {
 	q := WideQuestion{ID: w.ID}
 	q.Premature = r.anyService(w, func(s *Service) bool { return busy[s.Name] || slices.ContainsFunc(s.Blockers, Blocker.AwaitsRun) })
 	for _, d := range w.open {
@@ -109,14 +113,50 @@ func (r *Run) describeWide(ctx context.Context, w *wideness, busy map[string]boo
 		}
 	}
 
-	if slices.ContainsFunc(w.policies, func(x api.PolicyExcess) bool { return x.Kind == policy.KindNetworkPolicy }) {
-		if obstacle := r.Facts.engineObstacle(); obstacle != "" {
-			q.Risks = append(q.Risks, obstacle)
-		} else if r.Opts.Kubernetes {
-			q.Risks = append(q.Risks, unknownEngine)
-		}
+	if obstacle := r.Facts.engineObstacle(); obstacle != "" && w.hasNetworkPolicy() {
+		q.Risks = append(q.Risks, obstacle)
 	}
+	q.Stranded = slices.DeleteFunc(slices.Clone(stranded), func(c api.StrandedCall) bool {
+		return !w.hasNetworkPolicy() || !slices.Contains(w.services, c.Service)
+	})
+	q.Risks = append(q.Risks, r.strandedRisk(q.Stranded)...)
 	return q
+}
+
+func (w *wideness) hasNetworkPolicy() bool {
+	return slices.ContainsFunc(w.policies, func(x api.PolicyExcess) bool { return x.Kind == policy.KindNetworkPolicy })
+}
+
+// strandedBy returns the calls that only Bulkhead's own kinds would allow if the answer to some questions were narrow.
+func (r *Run) strandedBy(ctx context.Context, questions []*wideness) (calls []api.StrandedCall, _ error) {
+	if !r.Opts.Kubernetes {
+		return nil, nil
+	}
+	var intents []api.Rework
+	for _, group := range dependent(slices.DeleteFunc(slices.Clone(questions), func(w *wideness) bool { return !w.hasNetworkPolicy() })) {
+		intent, _, err := r.narrowing(ctx, group)
+		if err != nil {
+			return nil, err
+		}
+		intents = append(intents, intent)
+	}
+	results, err := r.rework(ctx, &Plan{}, "", intents...)
+	for _, result := range results {
+		calls = append(calls, result.Stranded...)
+	}
+	return calls, err
+}
+
+// strandedRisk returns the sentence that names some calls, if there are any.
+func (r *Run) strandedRisk(calls []api.StrandedCall) []string {
+	var names []string
+	for _, c := range calls {
+		names = append(names, fmt.Sprintf("%s → %s %s", r.Facts.Words.End(c.Client), r.Facts.Words.End(c.Server), portOf(c.Protocol, c.Port)))
+	}
+	if len(names) == 0 {
+		return nil
+	}
+	return []string{fmt.Sprintf(strandedCalls, quote.Text(strings.Join(ordered.Union(names), "; ")))}
 }
 
 // OpenText says that no policy isolates a direction of some services.

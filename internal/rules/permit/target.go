@@ -148,13 +148,16 @@ var notInName = regexp.MustCompile(`[^a-z0-9]+`)
 // maxName leaves room in the name of a file for the namespace and a number.
 const maxName = 120
 
+// validName returns a name like the given one that a Kubernetes object can have.
+func validName(name string) string {
+	name = notInName.ReplaceAllString(strings.ToLower(name), "-")
+	return cmp.Or(strings.Trim(name[:min(len(name), maxName)], "-"), "service")
+}
+
 // freeName returns a valid name like the given one that no policy of the key's kind and namespace has, except for one that
 // is reusable. reusable may be nil.
 func (w *Writer) freeName(key policy.Key, name string, reusable func(*policy.Policy) bool) string {
-	name = notInName.ReplaceAllString(strings.ToLower(name), "-")
-	name = cmp.Or(strings.Trim(name[:min(len(name), maxName)], "-"), "service")
-
-	key.Name = name
+	key.Name = validName(name)
 	return policytext.FreeName(key, func(key policy.Key) bool {
 		p := w.find(key)
 		return w.shadowOf(key) != nil || (p != nil && (reusable == nil || !reusable(p)))

@@ -45,6 +45,11 @@ func (q *Service) Patch(ctx context.Context, r api.PatchRequest) (api.Patch, err
 	for _, service := range r.Accepted {
 		b.Accept(service, q.Observer.AcceptedWithoutRule(ev, service))
 	}
+	if r.Handover != "" {
+		for _, gap := range ev.Gaps {
+			b.Obstaclef("calls may be missing: %s", gap)
+		}
+	}
 	if len(r.Routes) > 0 {
 		err = q.patchRoutes(ctx, b, r.Routes)
 	}
