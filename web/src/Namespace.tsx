@@ -30,7 +30,7 @@ export function NamespacePanel({ name, live, actions }: { name: string; live: Li
       <p class="hint">
         {labeled ? 'Sets the label of the Namespace. A service with a mode of its own keeps it.' : `Sets the mode of the services that are in this ${words.namespace} now.`}
       </p>
-      {next && labeled && <pre tabIndex={0}>{`kubectl label namespace ${show(name)} \\\n  bulkhead.dev/mode=${next} --overwrite`}</pre>}
+      {next && labeled && <pre tabIndex={0}>{`kubectl label namespace ${show(name)} \\\n  bulkhead.dev/mode=${next} --overwrite \\\n  --field-manager=bulkhead`}</pre>}
       {next && <Change key={next} request={request(next)} does={`Set ${words.namespace} to ${next}`} confirms={next === 'enforce'} actions={actions} onDone={() => setNext(undefined)} />}
       {stored && <button onClick={generate}>Generate from observed traffic</button>}
       <Told error={error} />
