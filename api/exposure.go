@@ -49,6 +49,8 @@ type ServiceExposure struct {
 	Worst   *Permission `json:"worst,omitempty"`  // the widest of them
 	Limits  []string    `json:"limits,omitempty"` // what Bulkhead cannot see or stop for this service
 
+	Restrictions *Restrictions `json:"restrictions,omitempty"` // as in ServiceMode
+
 	Lookups *LookupExposure `json:"lookups,omitempty"` // nil if it may look up every name
 
 	// OpenToNode is set if its node may call every port, whatever its rules are.
@@ -71,6 +73,8 @@ type EndExposure struct {
 	Rules    []string `json:"rules,omitempty"` // that grant more than the implicit permissions
 	Services int      `json:"services"`        // the other services with which a connection passes both ends
 	Peers    []Reach  `json:"peers,omitempty"` // with Details: those services
+
+	Outside bool `json:"outside,omitempty"` // it lets a connection with some outside host pass
 }
 
 // Reach is another service, with the ports that pass both ends under their modes.
@@ -84,7 +88,7 @@ const (
 	ClassExcess   = "excess"   // neither traffic nor a decision explains it
 	ClassUsed     = "used"     // observed connections need it
 	ClassDecided  = "decided"  // it was answered, accepted or inferred, or it expires
-	ClassImplicit = "implicit" // it needs no rule: the workload's node, and DNS
+	ClassImplicit = "implicit" // it needs no rule: the workload's node, its probes, itself, and DNS
 )
 
 // Permission is what a service's own end lets pass for one peer. The other end may still deny it.

@@ -36,7 +36,8 @@ type ServiceLearning struct {
 
 	EnoughTraffic bool `json:"enoughTraffic,omitempty"` // it has enough traffic, even if it is not ready for another reason
 
-	RunOf string `json:"runOf,omitempty"` // the job of which it is, or by its name may be, a single run
+	RunOf      string `json:"runOf,omitempty"`      // the job of which it is, or by its name may be, a single run
+	CertainRun bool   `json:"certainRun,omitempty"` // more than its name shows that
 }
 
 // Learning returns the progress of learning.

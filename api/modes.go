@@ -9,7 +9,7 @@ type ServiceMode struct {
 	Warnings  []string `json:"warnings,omitempty"`
 	Token     string   `json:"token,omitempty"` // in a request; see ApplyRequest.Token
 
-	Stage string `json:"stage,omitempty"` // on its way to enforcement: learning, alert, shadow or enforced
+	Stage string `json:"stage,omitempty"` // on its way to enforcement: learning, alert, shadow or enforced; open if its restrictions have a gap after the last stage
 
 	Application string `json:"application,omitempty"` // "namespace/name" from the application label, if that name also selects the service
 	Project     string `json:"project,omitempty"`     // its Compose project, Swarm stack or Nomad job
@@ -21,6 +21,8 @@ type ServiceMode struct {
 
 	Protection  Protection `json:"protection,omitzero"`   // absent if no workload runs
 	Unconfirmed int        `json:"unconfirmed,omitempty"` // workloads that are unconfirmed or have no rules
+
+	Restrictions *Restrictions `json:"restrictions,omitempty"` // absent on the host network, and if it has never run
 
 	Nodes []NodeForce `json:"nodes,omitempty"` // in the output of bulkhead mode --all learn: whether it is active on the other nodes
 }

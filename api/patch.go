@@ -118,6 +118,9 @@ type PermissionChange struct {
 	Loses     string   `json:"loses,omitempty"`
 	Temporary bool     `json:"temporary,omitempty"` // the difference ends when a rule expires
 
+	// NotBlocked says why this end may let the lost calls pass anyway: because of its mode, its namespace or its node.
+	NotBlocked string `json:"notBlocked,omitempty"`
+
 	Display DisplayNames `json:"display,omitzero"`
 }
 

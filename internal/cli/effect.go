@@ -32,6 +32,8 @@ type EffectLine struct {
 	Tone   terminal.Tone // Gain, Loss, or none for a remark on the list
 	Text   string
 	Detail bool // another line has the same calls, at their client
+
+	NotBlocked string // see [api.PermissionChange]
 }
 
 // maxEffectLines is the number of gains and losses beyond which [PrintEffect] prints them as details.
@@ -54,7 +56,11 @@ func PrintEffect(v View, e *api.Effect, t Tense) {
 // PrintEffectLines prints lines of [EffectLines], however many there are.
 func PrintEffectLines(v View, lines []EffectLine, t Tense) {
 	for _, l := range lines {
-		v.DetailIf(l.Detail).Toned(l.Tone, effectLabels[t][l.Tone], "%s", l.Text)
+		if t == Made && l.NotBlocked != "" {
+			v.DetailIf(l.Detail).Toned(terminal.Warning, "Denied by policy: ", "%s; %s", l.Text, v.Invoked(l.NotBlocked))
+		} else {
+			v.DetailIf(l.Detail).Toned(l.Tone, effectLabels[t][l.Tone], "%s", l.Text)
+		}
 	}
 }
 

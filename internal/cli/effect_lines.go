@@ -20,7 +20,7 @@ func EffectLines(p Platform, e *api.Effect) (lines []EffectLine) {
 	}
 	add := func(tone terminal.Tone, changes []api.PermissionChange, isDetail bool) {
 		for _, g := range groupPeers(changes, tone) {
-			lines = append(lines, EffectLine{tone, quote.Text(g.String()), isDetail})
+			lines = append(lines, EffectLine{tone, quote.Text(g.String()), isDetail, quote.Text(g.notBlocked)})
 		}
 	}
 	calls, repeated := splitRepeated(shownChanges(p, e.Changes))
@@ -61,19 +61,25 @@ func shownChanges(p Platform, changes []api.PermissionChange) []api.PermissionCh
 	return out
 }
 
-// splitRepeated separates the changes at servers that only repeat a change at their client.
+// splitRepeated separates the changes at servers that only repeat a change at their client. One end suffices to block a call, so
+// the client's entry takes that fact from the server's.
 func splitRepeated(changes []api.PermissionChange) (calls, repeated []api.PermissionChange) {
 	callOf := func(client, server string, c api.PermissionChange) string {
 		return fmt.Sprintf("%q %q %q %q %v %q", client, server, c.Gains, c.Loses, c.Temporary, c.Except)
 	}
-	atClient := map[string]bool{}
+	atClient, blockedAtServer := map[string]bool{}, map[string]bool{}
 	for _, c := range changes {
 		if c.Direction == policy.Egress.String() {
 			atClient[callOf(c.Service, c.Peer, c)] = true
+		} else if c.NotBlocked == "" {
+			blockedAtServer[callOf(c.Peer, c.Service, c)] = true
 		}
 	}
 
 	for _, c := range changes {
+		if c.Direction == policy.Egress.String() && blockedAtServer[callOf(c.Service, c.Peer, c)] {
+			c.NotBlocked = ""
+		}
 		if c.Direction == policy.Ingress.String() && atClient[callOf(c.Peer, c.Service, c)] {
 			repeated = append(repeated, c)
 		} else {
@@ -103,6 +109,7 @@ type peerGroup struct {
 type changedEnd struct {
 	service, direction, ports string
 	temporary                 bool
+	notBlocked                string
 }
 
 type changedPeer struct {
@@ -116,9 +123,9 @@ type changedPeer struct {
 func groupPeers(changes []api.PermissionChange, tone terminal.Tone) (groups []*peerGroup) {
 	byEnd := map[changedEnd]*peerGroup{}
 	for _, c := range changes {
-		ports := c.Gains
+		ports, notBlocked := c.Gains, ""
 		if tone == terminal.Loss {
-			ports = c.Loses
+			ports, notBlocked = c.Loses, c.NotBlocked
 		}
 		if ports == "" {
 			continue
@@ -131,7 +138,7 @@ func groupPeers(changes []api.PermissionChange, tone terminal.Tone) (groups []*p
 			ports, peer.spared = portset.All.Text(), spared
 		}
 
-		end := changedEnd{c.Service, c.Direction, ports, c.Temporary}
+		end := changedEnd{c.Service, c.Direction, ports, c.Temporary, notBlocked}
 		g := byEnd[end]
 		if g == nil {
 			g = &peerGroup{changedEnd: end}

@@ -55,6 +55,9 @@ func hasOnlyContainers(view *identity.View) bool {
 // Containers reports whether the platform has projects, containers and a host, and no namespaces, pods and cluster.
 func (w Words) Containers() bool { return w.containers }
 
+// LacksNamespace reports whether no workload of the platform can be in a namespace.
+func (w Words) LacksNamespace(name string) bool { return w.containers && name != hostNamespace }
+
 // Choose returns the phrase that fits the platform.
 func (w Words) Choose(forPods, forContainers string) string {
 	if w.containers {

@@ -2,6 +2,7 @@ package node
 
 import (
 	"github.com/bulkhead-firewall/bulkhead/alert"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/detect/alerting"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/detect/delivery"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/detect/detectors"
@@ -92,15 +93,21 @@ func (n *Node) connectChanges() {
 	n.Desired.Subscribe(n.Outage.PlanApplied)
 	n.Kubernetes.OnChange(n.History.AddPlan)
 
-	n.Protection.Connect(n.Dataplane.ActiveRules)
+	n.Protection.Connect(func() state.Report {
+		report := n.Dataplane.ActiveRules()
+		_, pods := n.Attach.Chain()
+		report.Unchained = pods.Problem != ""
+		return report
+	})
 	if n.Cluster != nil {
 		n.Hub.Connect(n.Cluster.Transport())
 	}
-	n.Hub.ConnectKubernetes(n.Kubernetes.RemovesNode)
+	n.Hub.ConnectKubernetes(n.Kubernetes.NodeEnded)
 	n.Outage.Connect(outage.Hooks{
 		Publish:    n.Cluster.PublishEarlier,
 		Published:  n.Cluster.WorkloadsOf,
 		Replaced:   n.Cluster.WasReplaced,
+		Leaving:    n.Kubernetes.RemovesNode,
 		Leading:    n.Kubernetes.Leading,
 		Alerts:     n.Alerting.OfKind,
 		CloseAlert: n.Alerting.Close,

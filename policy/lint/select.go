@@ -105,6 +105,10 @@ func (l *linter) reportEmptyNamespace(p *policy.Policy, subject pods) {
 		f.fix("%s is a project; use the namespace default, and select its containers by their labels", p.Namespace)
 		return
 	}
+	if directory.WordsOf(l.view).LacksNamespace(p.Namespace) {
+		f.fix("use the namespace default: on a host, this policy can never select a container")
+		return
+	}
 	if subject.own.matchesAll() && policy.Nearest(p.Namespace, l.known.namespaces) == "" {
 		f.as(Note)
 	}

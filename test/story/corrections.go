@@ -10,6 +10,26 @@ import (
 var corrections = []*correction{
 	{
 		since: "v0.9.0", commands: "`protect`",
+		result: "A stopped service that only its name suggests to be a run of a job is no longer skipped. It waits for the answer to the question `ended`.",
+	},
+	{
+		since: "v0.9.0", commands: "`protect`, `mode`",
+		result: "A service is `open` instead of `enforced` if one of its workloads is not isolated, or if its next one would not be.",
+	},
+	{
+		since: "v0.9.0", commands: "`exposure`",
+		result: "It also lists the built-in permissions of a workload for itself, and of the node's processes for the ports of probes.",
+		explains: func(d difference) bool {
+			rule := d.added(".services[].permissions")["rule"]
+			return d.in("exposure") && (rule == "built-in self" || rule == "built-in probe")
+		},
+	},
+	{
+		since: "v0.9.0", commands: "commands that ask all nodes",
+		result: "A node that is tainted for removal and does not answer counts as missing while one of its pods is ready.",
+	},
+	{
+		since: "v0.9.0", commands: "`protect`",
 		result: "The run that first tries a service's policy does not enforce it. Run `protect` again.",
 		leaves: otherVerdicts,
 		explains: func(d difference) bool {

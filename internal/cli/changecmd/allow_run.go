@@ -64,6 +64,9 @@ func (a *app) decide(cmd *cobra.Command, d *decision) error {
 	}
 
 	o.Active = err == nil && o.Result != nil
+	if o.Active {
+		a.markUnconfirmed(cmd.Context(), &o.Effect, 0)
+	}
 	if err == nil && len(o.Obstacles) > 0 {
 		err = cli.Refused("%s", strings.Join(o.Obstacles, "\n"))
 	}

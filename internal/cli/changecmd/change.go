@@ -90,6 +90,11 @@ func (a *app) run(cmd *cobra.Command, c *Change) error {
 	}
 
 	applied := a.applied(result, review)
+	within := confirmWait
+	if c.within+c.wait > 0 { // --wait has waited, and a prompt for confirmation must not be delayed
+		within = 0
+	}
+	applied.Done = a.markUnconfirmed(cmd.Context(), review.Preview.Effect, within) && applied.Done
 	if c.Request.Do == api.DoLift {
 		applied.Lifted = true
 		a.addWaived(cmd.Context(), &applied)

@@ -112,6 +112,7 @@ func (a *app) runUndo(cmd *cobra.Command, c *Change, out string) error {
 		err = a.awaitServices(cmd.Context(), affected)
 		applied.Done = applied.Done && err == nil
 	}
+	a.markUnconfirmed(cmd.Context(), applied.Preview.Effect, 0)
 	if err := cmp.Or(cli.Render(a.Env, applied, PrintUndone), err); err != nil {
 		return err
 	}

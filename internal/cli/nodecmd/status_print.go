@@ -56,6 +56,16 @@ func printSummary(v cli.View, r *StatusResult) {
 	}
 	v.Prose("%s %s", enforcedText(r.Summary), alerts)
 
+	const maxNamed = 5
+	list := func(label string, services []string) {
+		if len(services) > 0 {
+			v.Prose("%s: %s.", label, count.List(cli.Names(services, v.Name), maxNamed))
+		}
+	}
+	list("Restricted only in part", r.Summary.Partial)
+	list("Open to every "+v.Pod()+" or address, on some or all ports", r.Summary.Open)
+	list("Not counted, because no policy applies on the host network", r.Summary.LeftOut)
+
 	if n, list := r.notice(noticeUnconfirmed); n > 0 {
 		v.Warning("warning    ", "the rules of %s are not confirmed; see: %s", cli.Plural(n, v.Pod(), v.Pod()+"s"), terminal.Verbatim(list))
 	}

@@ -66,10 +66,18 @@ func printServices(v cli.View, r ExposureResult) {
 
 	var rows [][]string
 	for _, s := range r.Services {
-		clients, servers := strconv.Itoa(s.Ingress.Services), strconv.Itoa(s.Egress.Services)
+		clients, servers := peerCount(s.Ingress), peerCount(s.Egress)
 		rows = append(rows, []string{v.Name(s.Service), s.Mode, clients, servers, strconv.Itoa(s.Excess), permissionText(v, s.Worst)})
 	}
 	v.Table("SERVICE MODE CLIENTS SERVERS UNUSED WIDEST", rows)
+}
+
+// peerCount returns a text such as "2", "2+outside" or "outside".
+func peerCount(e api.EndExposure) string {
+	if e.Outside {
+		return strings.TrimPrefix(strconv.Itoa(e.Services)+"+outside", "0+")
+	}
+	return strconv.Itoa(e.Services)
 }
 
 // printService prints what the policies of both ends allow, and then the permissions of the service's own end.
@@ -81,6 +89,9 @@ func printService(v cli.View, s api.ServiceExposure, named *namedExposure) {
 	v.Prose("%s can be called by %s.", v.Name(s.Service), list(s.Ingress))
 	if len(named.OutsideClients) > 0 {
 		v.Prose("From outside, it can be called by %s.", hostsText(named.OutsideClients))
+	}
+	if len(named.ProbedPorts) > 0 {
+		v.Prose("Every process of its node can call the ports of its probes (%s).", strings.Join(named.ProbedPorts, ", "))
 	}
 	if len(s.NodeClients) > 0 {
 		v.Prose("On the host network, %s can do what the %s can.", count.List(cli.Names(s.NodeClients, v.Name), listedPeers), v.Node())

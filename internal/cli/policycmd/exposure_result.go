@@ -30,6 +30,7 @@ type namedExposure struct {
 	OutsideClients []outsideHost    `json:"outsideClients,omitempty"`
 	OutsideServers []outsideHost    `json:"outsideServers,omitempty"`
 	Unused         []api.Permission `json:"unused,omitempty"`
+	ProbedPorts    []string         `json:"probedPorts,omitempty"` // that stay open to the processes of a closed node
 }
 
 // nextStep is a way to reduce the exposure.
@@ -68,6 +69,11 @@ func (a *app) exposureResult(ctx context.Context, x api.Exposure, isNamed bool) 
 			OutsideClients: outsideHosts(permissions, policy.Ingress),
 			OutsideServers: outsideHosts(permissions, policy.Egress),
 			Unused:         slices.DeleteFunc(slices.Clone(permissions), func(p api.Permission) bool { return p.Class != api.ClassExcess }),
+		}
+		for _, p := range permissions {
+			if p.Rule == policy.BuiltInProbe {
+				r.Named.ProbedPorts = append(r.Named.ProbedPorts, p.Ports)
+			}
 		}
 	}
 

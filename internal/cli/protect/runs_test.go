@@ -12,8 +12,10 @@ import (
 )
 
 const (
-	runsQuestion = "runs:shop/db:TCP/5432"
-	runsLabel    = identity.ServiceNameLabel + "=job-test"
+	runsQuestion  = "runs:shop/db:TCP/5432"
+	runsLabel     = identity.ServiceNameLabel + "=job-test"
+	endedQuestion = "ended:shop/job-17-test"
+	areRuns       = " --answer " + endedQuestion + "=runs"
 )
 
 // startRun starts a workload that only its name identifies, and returns its call of the database.
@@ -33,18 +35,32 @@ func newShopWithRuns(t *testing.T) *scene {
 
 func TestRunsByNameNeedAnAnswer(t *testing.T) {
 	s := newShopWithRuns(t)
-	s.protect("", "--yes", runsQuestion, runsLabel, "!"+finished)
-	s.protect("", "--yes --answer "+runsQuestion+"=label", "Done.")
-	s.protect("", "--yes", "ended runs", "2 of 2 services are enforced", finished)
+	s.protect("", "--yes", runsQuestion, endedQuestion, runsLabel, "!"+finished)
+	s.protect("", "--yes --answer "+runsQuestion+"=label"+areRuns, "Done.")
+	s.protect("", "--yes", "2 of 4 services are enforced", endedQuestion, "!"+finished)
+	s.protect("", "--yes"+areRuns, "ended runs", "2 of 2 services are enforced", finished)
 
 	s.expect(true, apiCall, s.startRun("shop/job-test", identity.Labels{identity.ServiceNameLabel: "job-test"}))
 	s.expect(false, s.startRun("shop/job-19-test", nil))
 }
 
+// A number in a name may be a year or a customer.
+func TestStoppedNamesakesAreProtected(t *testing.T) {
+	const args = "--yes --accept traffic,start"
+	s := newShopWithRuns(t)
+	s.protect("", args+" --answer "+runsQuestion+"=observed --answer "+endedQuestion+"=services", "Done.")
+	s.protect("", args, "4 of 4 services are enforced", finished)
+
+	s.expect(true, s.startRun("shop/job-17-test", nil))
+	if d := s.decide(call{"shop/job-17-test", "shop/api", 80}); !d.Egress.Isolated {
+		t.Errorf("got %+v, want the calls of the restarted service restricted", d.Egress)
+	}
+}
+
 func TestOutputsAboutARunNameTheLabel(t *testing.T) {
 	s := newShopWithRuns(t)
-	s.protect("", "--yes --answer "+runsQuestion+"=observed")
-	s.protect("", "--yes", finished)
+	s.protect("", "--yes --answer "+runsQuestion+"=observed"+areRuns)
+	s.protect("", "--yes"+areRuns, finished)
 	nodetest.Run(t, s.Alerting.Run)
 	next := s.startRun("shop/job-19-test", nil)
 	if s.dial(next) {

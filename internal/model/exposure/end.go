@@ -114,6 +114,14 @@ func (e *end) deniesNothing() bool {
 	return !slices.ContainsFunc(e.peers, func(p *effect.Party) bool { return slices.ContainsFunc(e.rulingsFor(p), denies) })
 }
 
+// passesOutside reports whether the end lets a connection with some outside host pass.
+func (e *end) passesOutside() bool {
+	return e.unenforced() != "" || slices.ContainsFunc(e.peers, func(p *effect.Party) bool {
+		isOutside := p.Kind == effect.World || p.Kind == effect.Block || p.Kind == effect.Name || p.Kind == effect.Overlap
+		return isOutside && len(e.allowed(p)) > 0
+	})
+}
+
 // unenforced returns why the end lets pass what its policies deny, or "".
 func (e *end) unenforced() string {
 	w := e.subject.Workload

@@ -185,6 +185,7 @@ func (s *survey) describe(service identity.Service, details bool) (out *api.Serv
 			e := s.end(subject, d)
 			side.Isolated = side.Isolated && e.access.Isolated
 			side.Open = side.Open || e.deniesNothing()
+			side.Outside = side.Outside || e.passesOutside()
 			permissions := e.permissions()
 			all = append(all, permissions...)
 			for _, p := range permissions {

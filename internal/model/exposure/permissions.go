@@ -7,13 +7,18 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/directory"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/apirow"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/resolve"
 	"github.com/bulkhead-firewall/bulkhead/internal/portset"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/effect"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// anyone is the peer of an end that blocks nothing.
-const anyone = "anyone"
+// The peers that are no parties.
+const (
+	anyone        = "anyone" // of an end that blocks nothing
+	itself        = "itself"
+	nodeProcesses = "processes of the node" // unlike the peer "node", without the containers in its network
+)
 
 // permission is an [api.Permission] whose ports are still a set.
 type permission struct {
@@ -110,6 +115,7 @@ func (e *end) permissions() []permission {
 		l.addPeer(peer, inherited)
 	}
 	l.addHosts(listed)
+	l.addBuiltIns()
 
 	for i := range l.list {
 		p := &l.list[i]
@@ -166,6 +172,26 @@ func (l *listing) addPeer(peer *effect.Party, inherited portset.Set) {
 			for _, x := range l.classify(peer, r) {
 				l.add(peer.String(), r.Rule, x, l.survey.widthOf(peer))
 			}
+		}
+	}
+}
+
+// addBuiltIns lists the permissions of the built-in rules whose clients are no parties.
+func (l *listing) addBuiltIns() {
+	if l.direction != policy.Ingress || l.deniesNothing() {
+		return
+	}
+	implicit := explanation{class: api.ClassImplicit}
+	l.add(itself, policy.BuiltInSelf, share{implicit, portset.All}, 0)
+
+	w, view := l.subject.Workload, l.survey.State.View
+	c := policy.Connection{Client: identity.Peer{Kind: identity.Node}, Server: resolve.PodPeer(w), Protocol: identity.TCP}
+	if addrs := view.NodeOf(w); len(addrs) > 0 {
+		c.Client.Addr = addrs[0]
+	}
+	for _, c.Port = range w.ProbePorts {
+		if l.survey.set.EvaluateSide(view, c, policy.Ingress).Rule == policy.BuiltInProbe {
+			l.add(nodeProcesses, policy.BuiltInProbe, share{implicit, portset.Range(c.Protocol, c.Port, c.Port)}, 0)
 		}
 	}
 }

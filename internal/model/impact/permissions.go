@@ -23,12 +23,13 @@ func Permissions(p *change.Plan, view *identity.View) *api.Effect {
 	if !slices.ContainsFunc(p.Diff, func(x state.PolicyChange) bool { return !x.Shadow }) {
 		return nil
 	}
-	out := Between(view, p.Before.Full, p.After.Full, p.At)
+	out := Between(view, p.Before.Full, p.After.Full, p.Modes, p.At)
 	return &out
 }
 
-// Between returns the effect of replacing one set of policies by another. Both include their expired rules.
-func Between(view *identity.View, before, after *policy.Set, now time.Time) api.Effect {
+// Between returns the effect of replacing one set of policies by another. Both include their expired rules. modes are those
+// after the change, or nil if they are unknown.
+func Between(view *identity.View, before, after *policy.Set, modes *state.Modes, now time.Time) api.Effect {
 	out := api.Effect{Changes: []api.PermissionChange{}}
 	u := effect.NewUniverse(view, before, after)
 	times := timesOf(before, after, now)
@@ -52,13 +53,34 @@ func Between(view *identity.View, before, after *policy.Set, now time.Time) api.
 			}
 		}
 
-		out.Changes = append(out.Changes, rowsOf(u, changes)...)
-		out.Changes = append(out.Changes, lookupRows(u, subject, versions)...)
+		why := whyNotBlocked(u, subject, modes)
+		for _, row := range slices.Concat(rowsOf(u, changes), lookupRows(u, subject, versions)) {
+			if row.Loses != "" {
+				row.NotBlocked = why
+			}
+			out.Changes = append(out.Changes, row)
+		}
 		if len(out.Changes) > maxChanges {
 			return api.Effect{Changes: out.Changes[:maxChanges], Truncated: true}
 		}
 	}
 	return out
+}
+
+// whyNotBlocked says why the policies of a subject block no call, or returns "".
+func whyNotBlocked(u *effect.Universe, subject *effect.Party, modes *state.Modes) string {
+	if namespace := subject.Workload.Namespace; subject != u.Stranger && u.Words.LacksNamespace(namespace) {
+		return "this blocks nothing, because no container is ever in the namespace " + namespace
+	}
+	if modes == nil {
+		return ""
+	}
+	for _, variant := range variantsOf(u, subject) {
+		if mode := modes.ModeOf(identity.Peer{Kind: identity.Pod, Workload: variant.Workload}); mode != policy.Enforce {
+			return "mode " + mode.String() + " lets them pass"
+		}
+	}
+	return ""
 }
 
 // timesOf returns the times at which to compare two sets: first after all rules have expired, then now, and then just

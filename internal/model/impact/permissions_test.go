@@ -25,7 +25,7 @@ func TestDualStackNodesChangeAsOne(t *testing.T) {
 		"spec: {podSelector: {matchLabels: {app: a}}}\n")
 
 	var got []string
-	for _, c := range Between(ix.View(), closed, modeltest.Set(t), time.Now()).Changes {
+	for _, c := range Between(ix.View(), closed, modeltest.Set(t), nil, time.Now()).Changes {
 		got = append(got, c.Peer+": "+c.Gains)
 	}
 	if want := []string{"every pod: everything", "other nodes: everything", "world: everything"}; !slices.Equal(got, want) {
@@ -56,7 +56,7 @@ func TestVariantsAreNamedOnlyIfTheyDiffer(t *testing.T) {
 	} {
 		opened := closed + fmt.Sprintf(header, "b", c.selector, "{from: [{"+c.peer+"}], ports: [{port: 80}]}")
 		var rows []string
-		for _, x := range Between(ix.View(), modeltest.Set(t, closed), modeltest.Set(t, opened), time.Now()).Changes {
+		for _, x := range Between(ix.View(), modeltest.Set(t, closed), modeltest.Set(t, opened), nil, time.Now()).Changes {
 			rows = append(rows, x.Service+" from "+x.Peer)
 		}
 		if got := strings.Join(rows, "; "); got != c.want {
@@ -84,7 +84,7 @@ func TestGainOfANameExceptsDeniedBlocks(t *testing.T) {
 		{"a block with a hole", deny("cidr: 198.51.100.0/24, except: [198.51.100.0/25]", "443"), ""},
 	} {
 		before, after := modeltest.Set(t, fmt.Sprintf(header, c.rules)), modeltest.Set(t, fmt.Sprintf(header, c.rules+name))
-		changes := Between(ix.View(), before, after, time.Now()).Changes
+		changes := Between(ix.View(), before, after, nil, time.Now()).Changes
 		if len(changes) != 1 || changes[0].Peer != "api.example" || strings.Join(changes[0].Except, " ") != c.want {
 			t.Errorf("%s: got %+v, want a gain of api.example except %q", c.name, changes, c.want)
 		}

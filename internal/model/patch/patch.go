@@ -335,7 +335,8 @@ func (b *Builder) Finish() (api.Patch, error) {
 	}
 	out.Effect = api.Effect{Changes: []api.PermissionChange{}}
 	if len(edits) > 0 {
-		out.Effect = impact.Between(b.Writer.View, b.Writer.Set, b.Writer.Result(), b.source.Now)
+		result := b.Writer.Result()
+		out.Effect = impact.Between(b.Writer.View, b.Writer.Set, result, b.source.State.Modes.UnderSet(result), b.source.Now)
 	}
 	if b.request.Until.IsZero() { // accepting an edge would give it a lasting rule later
 		out.Edges = append(decidedEdges(b.source.Edges, slices.Concat(b.decided, b.covered)), b.unseen()...)

@@ -4,15 +4,21 @@ import (
 	"slices"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/policytext"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/advice"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/terminal"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// inactive returns a blocker if the rules of a service in mode enforce are not known to be active.
+// inactive returns a blocker if the rules of a service in mode enforce are not known to be active, or do not isolate it.
 func inactive(m api.ServiceMode) []Blocker {
-	if status := m.Protection.Status; status != api.ProtectionUnconfirmed && status != api.ProtectionNone {
+	if hasGap(m) {
+		b := because(Sayf("it does not count as enforced: %s", terminal.Message(m.Restrictions.Gap)))
+		b.Remedies = remedies(literal(advice.Inspect, "bulkhead status"))
+		return []Blocker{b}
+	}
+	if !state.InDoubt(m.Protection) {
 		return nil
 	}
 	p := m.Protection

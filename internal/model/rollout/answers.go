@@ -38,7 +38,7 @@ func (r *Run) checkAnswers(ctx context.Context, plan *Plan, asked []api.Question
 	unknown, err := r.Opts.Answers.Check(known, r.Facts.Words.Name)
 
 	for _, id := range slices.Sorted(maps.Keys(r.Opts.Answers)) {
-		if r.IsForLookups(id) {
+		if r.IsForLookups(id) || isAboutEnded(id) && r.Facts.Learning[proposal.ServiceOf(id)].RunOf != "" {
 			continue
 		}
 		isAsked := slices.ContainsFunc(asked, func(q api.Question) bool { return q.ID == id })
@@ -128,7 +128,7 @@ func (r *Run) accountForAnswers() {
 		isTried := slices.ContainsFunc(r.trials, func(t *narrowTrial) bool { return slices.Contains(t.settles, id) })
 
 		switch {
-		case r.IsForLookups(id):
+		case r.IsForLookups(id), isAboutEnded(id):
 		case slices.ContainsFunc(r.Report.Steps, func(s *Step) bool { return s.implements(id, pending[id]) }):
 		case isTried || slices.ContainsFunc(r.Report.Plan.Waits, func(w Wait) bool { return w.Answer == id }):
 		case hasStep || isBlocked || r.Written[id] == pending[id]:

@@ -24,10 +24,7 @@ var (
 // Assess returns the stage, the blockers and the next action of each selected service. It does no I/O.
 func Assess(f *Facts, o *Options) *Report {
 	r := NewReport()
-	selected, endedRuns := f.withoutEndedRuns(f.selected(o), o)
-	for _, note := range endedRuns {
-		r.Notef("%s", note)
-	}
+	selected, runBlockers := f.sortOutRuns(r, f.selected(o), o)
 	for _, m := range selected {
 		if f.hostNetwork(m.Service) {
 			r.onHost = append(r.onHost, f.Words.Name(m.Service))
@@ -43,7 +40,9 @@ func Assess(f *Facts, o *Options) *Report {
 			s.Next = Update
 		}
 
-		if s.Stage != Enforced && !s.urgent {
+		if b, found := runBlockers[m.Service]; found {
+			s.Block(nil, b)
+		} else if s.Stage != Enforced && !s.urgent {
 			for _, b := range f.Blockers(m, s.Next, o) {
 				s.Block(o.accepted(), b)
 			}

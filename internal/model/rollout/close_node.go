@@ -207,7 +207,7 @@ func (r *Run) describeClosing(step *Step, x api.NodeClosing) {
 		probes = append(probes, flow.PortName(identity.TCP, port))
 	}
 	if len(probes) > 0 {
-		step.Scope = append(step.Scope, fmt.Sprintf("the kubelet may still probe %s on %s", name, List(probes)))
+		step.Scope = append(step.Scope, fmt.Sprintf("the kubelet, and any other process of the node, may still call the probed ports of %s: %s", name, List(probes)))
 	}
 	if len(probes) > 0 && x.OpenProbes != "" {
 		step.Risks = append(step.Risks, fmt.Sprintf("pods on the host network can reach those ports of %s too: %s", name, quote.Text(x.OpenProbes)))

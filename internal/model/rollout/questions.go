@@ -13,6 +13,9 @@ import (
 // decide raises the questions that the next steps depend on. A required question without an answer blocks its service.
 // Neither --yes nor --accept answers one.
 func (r *Run) decide(ctx context.Context) (plan Plan, err error) {
+	if err := r.offerAnswersAboutRuns(); err != nil {
+		return plan, err
+	}
 	asked, err := r.decideWide(ctx, &plan)
 	if err != nil {
 		return plan, err

@@ -1,37 +1,115 @@
 package rollout
 
 import (
+	"fmt"
 	"maps"
 	"slices"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/directory"
+	"github.com/bulkhead-firewall/bulkhead/internal/rules/proposal"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/count"
 )
 
-// withoutEndedRuns removes the services that are single runs and have ended, and returns a note for each of their jobs.
-// They never get more traffic, so they would wait forever. A service stays if it is named or enforced.
-func (f *Facts) withoutEndedRuns(selected []api.ServiceMode, o *Options) (rest []api.ServiceMode, notes []Sentence) {
+// A policy for an ended run of a job would never select a workload again, and the run would wait forever for traffic. Names
+// only suggest such runs, because a number may also be a year or a customer, so the user is asked.
+
+// The question about stopped services that may be runs of one job, and its choices. Its ID names any one of them.
+const (
+	endedQuestion = "ended"
+	endedServices = "services"
+	endedRuns     = "runs"
+)
+
+const maxListedRuns = 3
+
+func isAboutEnded(id string) bool { return proposal.ParseID(id).Kind == endedQuestion }
+
+// sortOutRuns removes the ended runs of jobs from the selected services, unless they are named or enforced. It adds the
+// questions and notes to the report, and returns the blockers of the services that stay.
+func (f *Facts) sortOutRuns(r *Report, selected []api.ServiceMode, o *Options) ([]api.ServiceMode, map[string]Blocker) {
 	if o.Namespace == "" && !o.All {
 		return selected, nil
 	}
-	ended := map[string][]string{} // by job
-	for _, m := range selected {
-		job := f.Learning[m.Service].RunOf
-		if stage, _ := f.stage(m, o); job == "" || m.Workloads > 0 || stage == Enforced {
-			rest = append(rest, m)
-		} else {
-			ended[job] = append(ended[job], f.Words.Name(m.Service))
+	answers := map[string]string{} // by job
+	for id, choice := range o.Answers {
+		if isAboutEnded(id) {
+			answers[f.jobOf(proposal.ServiceOf(id))] = choice
 		}
 	}
-	if len(rest) == 0 { // a run without services is an error
-		return selected, nil
+
+	var rest []api.ServiceMode
+	ended, undecided := map[string][]string{}, map[string][]string{} // by job
+	for _, m := range selected {
+		job, learning := f.jobOf(m.Service), f.Learning[m.Service]
+		switch stage, _ := f.stage(m, o); {
+		case learning.RunOf == "" || m.Workloads > 0 || stage == Enforced:
+		case learning.CertainRun || answers[job] == endedRuns:
+			ended[job] = append(ended[job], m.Service)
+			continue
+		case stage == Learning && len(f.Own(m.Service)) == 0 && answers[job] != endedServices:
+			undecided[job] = append(undecided[job], m.Service)
+		}
+		rest = append(rest, m)
 	}
 
-	const maxListed = 3
-	for _, job := range slices.Sorted(maps.Keys(ended)) {
-		notes = append(notes, Sayf("ended runs of a job get no policy unless you name them: %s; %s",
-			count.List(ended[job], maxListed), directory.RunAdvice(job)))
+	blockers := map[string]Blocker{}
+	block := func(services []string, b Blocker) {
+		for _, service := range services {
+			blockers[service] = b
+		}
 	}
-	return rest, notes
+	for _, job := range slices.Sorted(maps.Keys(undecided)) {
+		q := f.askAboutRuns(undecided[job])
+		r.raise(q)
+		block(undecided[job], Blocker{Reason: "it needs an answer to the question " + f.question(q.ID), Question: q.ID})
+	}
+	for _, job := range slices.Sorted(maps.Keys(ended)) {
+		runs := ended[job]
+		advice := directory.RunAdvice(f.Learning[runs[0]].RunOf)
+		if len(rest) == 0 { // the run has achieved nothing, so it must not be done
+			block(runs, because(Sayf("a policy for an ended run would not select the next one; %s", advice)))
+		} else {
+			r.Notef("%s", Sayf("ended runs of a job get no policy unless you name them: %s; %s", count.List(f.Words.Names(runs), maxListedRuns), advice))
+		}
+	}
+	if len(rest) == 0 {
+		return selected, blockers
+	}
+	return rest, blockers
+}
+
+// jobOf returns the namespace and the name of the job of which a service may be a run.
+func (f *Facts) jobOf(service string) string {
+	namespace, _ := Split(service)
+	return namespace + "/" + f.Learning[service].RunOf
+}
+
+func (f *Facts) askAboutRuns(services []string) api.Question {
+	return api.Question{
+		ID: endedQuestion + ":" + services[0], Service: services[0], Required: true,
+		Text: fmt.Sprintf("Will %s run again under the same name? The name suggests an ended run of a job.",
+			count.List(f.Words.Names(services), maxListedRuns)),
+		Choices: []api.Choice{
+			{Name: endedServices, Effect: "yes; write a policy for each"},
+			{Name: endedRuns, Effect: "no; write none, so that the job's next run is not restricted; " + directory.RunAdvice(f.Learning[services[0]].RunOf)},
+		},
+	}
+}
+
+// offerAnswersAboutRuns checks the answers about ended runs, and adds the possible ones to the blockers of the open questions.
+func (r *Run) offerAnswersAboutRuns() error {
+	for id, choice := range r.Opts.Answers {
+		if isAboutEnded(id) && choice != endedServices && choice != endedRuns {
+			return fmt.Errorf("answer %s=%s: want one of %s, %s", r.Facts.showID(id), choice, endedServices, endedRuns)
+		}
+	}
+	for _, q := range r.Report.Questions {
+		for _, s := range r.Report.Services {
+			if isAboutEnded(q.ID) && len(s.Blockers) > 0 && s.Blockers[0].Question == q.ID {
+				s.Blockers[0].Remedies = remedies(r.Answering(q, q.Choices[0]), r.Answering(q, q.Choices[1]))
+			}
+		}
+	}
+	return nil
 }

@@ -20,6 +20,23 @@ func SetStages(modes []api.ServiceMode, policies *state.Policies, view *identity
 		if m.Service != "*" {
 			stage, _ := f.stage(m, &Options{})
 			modes[i].Stage = string(stage)
+			if stage == Enforced && hasGap(m) {
+				modes[i].Stage = api.ProtectionOpen
+			}
 		}
 	}
+}
+
+// IsEnforced reports whether a summary counts a service as enforced, as [Service.Protected] does in a run.
+func IsEnforced(m api.ServiceMode) bool {
+	isLastStage := m.Stage == string(Enforced)
+	if m.Stage == "" { // the daemon is older
+		isLastStage = m.Mode == enforceMode && len(m.Isolated) > 0
+	}
+	return isLastStage && inactive(m) == nil
+}
+
+// hasGap reports whether a service does not count as enforced, although its nodes have confirmed its rules.
+func hasGap(m api.ServiceMode) bool {
+	return m.Restrictions != nil && m.Restrictions.Gap != "" && !state.InDoubt(m.Protection)
 }

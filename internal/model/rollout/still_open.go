@@ -36,14 +36,24 @@ func (r *Run) NoteOpen() (open []string) {
 		}
 	}
 
-	var anyName []string
+	var anyClient, anyName []string
 	for _, s := range r.Report.Services {
-		if x := r.exposures[s.Name]; s.Stage == Enforced && x != nil && x.Lookups == nil {
+		x := r.exposures[s.Name]
+		if s.Stage != Enforced || x == nil {
+			continue
+		}
+		if x.Ingress.Isolated && x.Restrictions != nil && x.Restrictions.OpenToAll() {
+			anyClient = append(anyClient, s.Name)
+		}
+		if x.Lookups == nil {
 			anyName = append(anyName, s.Name)
 		}
 	}
 	add("DNS lookups", RestrictLookups, "DNS stays open for %s, so data can leave in the names of lookups", anyName)
 	add(words.Choose("calls from a pod's node", "calls from this host"), CloseNode, "containers on the host network reach every port of %s", r.openToNode())
+	if len(anyClient) > 0 {
+		open = append(open, "some ports of "+r.Facts.list(anyClient)+" (to every "+words.Pod()+" or address)")
+	}
 
 	switch onHost := r.onHostNetwork(); {
 	case len(onHost) == 0:

@@ -32,6 +32,8 @@ type Report struct {
 	Starting  bool             `json:",omitempty"` // the node is still starting, so Workloads may be incomplete
 	Orders    bool             `json:",omitempty"` // the node follows a [QuarantineOrder]; earlier releases do not
 
+	Unchained bool `json:",omitempty"` // new workloads of the node start without rules
+
 	SkipsOrdered bool   `json:",omitempty"` // it ignores a request in an alert that only records such an order; v0.8.0 does not
 	Missing      string `json:"-"`          // why the node did not answer
 }

@@ -31,3 +31,14 @@ func SelectsOwnLabel(p *policy.Policy) bool {
 	labels := p.Spec.PodSelector.MatchLabels
 	return selectsByLabel(p) && (len(labels) != 1 || directory.Project(labels) == "")
 }
+
+// MisplacedPolicies returns a warning for each active policy whose namespace can never have a workload.
+func (s *State) MisplacedPolicies() (out []string) {
+	words := directory.WordsOf(s.View)
+	for _, p := range s.Policies.Set.Policies() {
+		if p.Namespace != "" && words.LacksNamespace(p.Namespace) && len(out) < MaxReported {
+			out = append(out, p.Key().String()+" can never select a container, because all containers are in the namespace default")
+		}
+	}
+	return out
+}

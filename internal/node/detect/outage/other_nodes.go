@@ -81,9 +81,11 @@ func podsByNode(view *identity.View) map[string]nodePods {
 	return out
 }
 
-// checkNodes raises one alert for each node whose workloads have had no daemon for [reportAfter].
+// checkNodes raises one alert for each node whose workloads have had no daemon for [reportAfter]. A planned removal
+// raises none, because the pods of a machine that has ended can stay ready in the API.
 func (m *Monitor) checkNodes() {
 	_, missing := m.env.Hub.Nodes()
+	missing = slices.DeleteFunc(missing, func(n api.MissingNode) bool { return m.hooks.Leaving(n.Node) })
 	for _, n := range m.overdue(m.Down(missing), m.isReporter()) {
 		a := m.newAlert(alert.DaemonDown, alert.High)
 		a.Reason = fmt.Sprintf("the daemon of %s has not answered since %s: %s", n.Node, n.Since.UTC().Format(time.RFC3339), n.Effect)

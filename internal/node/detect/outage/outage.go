@@ -58,6 +58,8 @@ type Hooks struct {
 	Published func(node string) int
 	// Replaced reports whether a node has just been admitted with a new machine.
 	Replaced func(node string) bool
+	// Leaving reports whether Kubernetes has deleted a node or is about to.
+	Leaving func(node string) bool
 	// Leading reports whether the Kubernetes API has elected this daemon.
 	Leading func() bool
 	// Alerts returns the retained alerts of all nodes that have a kind.

@@ -52,6 +52,7 @@ func newRig(t *testing.T) *rig {
 	r.Connect(outage.Hooks{
 		StartsOpen:   r.node.Attach.StartsWithoutDaemon,
 		Published:    func(node string) int { return map[string]int{"c": 2}[node] },
+		Leaving:      r.node.Kubernetes.RemovesNode,
 		RulesRemoved: r.node.History.RulesRemoved,
 	})
 	return r

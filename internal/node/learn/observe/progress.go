@@ -39,7 +39,7 @@ func (ob *Observer) learning(ev *Evidence) api.Learning {
 		row.Service = p.Service.String()
 		row.Mode = modes.Of(p.Service).String()
 		row.Uncalled = uncalled[p.Service]
-		row.RunOf, _ = ev.View.RunOf(p.Service)
+		row.RunOf, row.CertainRun = ev.View.RunOf(p.Service)
 		if n := unseen[p.Service]; n > 0 {
 			row.Ready = false
 			row.Missing = append(row.Missing, count.Of(n, "declared dependency was", "declared dependencies were")+" not seen")

@@ -143,12 +143,9 @@ func (r *Recorder) periodOf(b basis) api.ProtectionPeriod {
 	case b.problem != "":
 		p.Protection = api.Protection{Status: api.ProtectionUnconfirmed, Reason: b.problem}
 	default:
-		isolated := func(d policy.Direction) bool {
-			return slices.ContainsFunc(b.policies.About(w, d), func(p *policy.Policy) bool { return p.Isolates(d) })
-		}
+		restricted := state.RestrictionsBy(b.policies, w)
 		p.Protection = state.ProtectionBy(b.policies, b.mode, w)
-		p.Mode, p.Ingress, p.Egress = b.mode.String(), isolated(policy.Ingress), isolated(policy.Egress)
-		p.AnyClient = admitsAnyClient(b.policies, w)
+		p.Mode, p.Ingress, p.Egress, p.AnyClient = b.mode.String(), restricted.Ingress, restricted.Egress, restricted.AnyClient
 	}
 	return p
 }

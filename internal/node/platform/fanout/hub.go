@@ -46,7 +46,7 @@ func New(self string, kubernetes *identity.Index) *Hub {
 // Connect sets the transport. Call it before any call is made.
 func (h *Hub) Connect(t Transport) { h.transport = t }
 
-// ConnectKubernetes sets the function that reports whether Kubernetes has deleted a node or is about to.
+// ConnectKubernetes sets the function that reports whether Kubernetes has deleted a node or is about to and has drained it.
 func (h *Hub) ConnectKubernetes(removes func(node string) bool) { h.removes = removes }
 
 // Handlers returns the gossip handlers of the registered calls.

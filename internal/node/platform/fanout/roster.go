@@ -12,7 +12,8 @@ type Presence int
 
 const (
 	// NodeRemoved means that nothing is expected from the node any more: it has left or was forgotten, or it does not answer
-	// and Kubernetes has deleted it, is about to, or runs no daemon on it. An unknown name counts as removed too.
+	// and Kubernetes has deleted it, is about to and has drained it, or runs no daemon on it. An unknown
+	// name counts as removed too.
 	NodeRemoved Presence = iota
 	// NodeMissing means that the node should answer and does not.
 	NodeMissing

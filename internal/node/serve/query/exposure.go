@@ -53,6 +53,11 @@ func (q *Service) Exposure(ctx context.Context, r api.ExposureRequest) (api.Expo
 		in.Counted = counts.RuleStats
 	}
 	out, err := exposure.Of(in, r)
+	restrictions := table.Restrictions(table.State.View.Past(in.Now))
+	for i, row := range out.Services {
+		service, _ := identity.ParseService(row.Service) // it is a stored name
+		out.Services[i].Restrictions = restrictions[service]
+	}
 	if err == nil {
 		err = errors.Join(q.addLookupProblems(ctx, out.Services), q.addProbeLimits(ctx, in.State, out.Services))
 	}

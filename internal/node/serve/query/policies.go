@@ -64,7 +64,9 @@ func (q *Service) Modes(ctx context.Context) ([]api.ServiceMode, error) {
 	m := table.State.Modes
 	view := table.State.View
 	active := table.Services()
-	selected, isolated := policyCoverage(table.State, slices.Concat(view.Workloads, view.Past(q.Now())))
+	past := view.Past(q.Now())
+	restrictions := table.Restrictions(past)
+	selected, isolated := policyCoverage(table.State, slices.Concat(view.Workloads, past))
 	services := directory.Of(q.serviceSnapshot(ctx, view, q.Observer.AllEdges().Edges(), nil))
 	workloads := workloadCounts(table.State, services, q.Now())
 	lost := m.LostModes(view)
@@ -85,6 +87,8 @@ func (q *Service) Modes(ctx context.Context) ([]api.ServiceMode, error) {
 			Project:     e.Project,
 			Protection:  active[s].Protection,
 			Unconfirmed: active[s].Unconfirmed,
+
+			Restrictions: restrictions[s],
 		}
 		if quarantines := slices.Concat(q.responseLines(s), q.orderLines(s)); len(quarantines) > 0 {
 			row.Warnings = quarantines
@@ -92,6 +96,8 @@ func (q *Service) Modes(ctx context.Context) ([]api.ServiceMode, error) {
 			row.Warnings = append(row.Warnings, misplacedMode(m, services, s))
 		} else if m.Of(s) != policy.Learn && !selected[s] && !willBeSelected(table.State, services, e) {
 			row.Warnings = append(row.Warnings, "no policy selects it: everything passes")
+		} else if r := row.Restrictions; r != nil && r.Gap != "" && m.Of(s) == policy.Enforce && row.Unconfirmed == 0 {
+			row.Warnings = append(row.Warnings, "not counted as enforced: "+r.Gap)
 		}
 		if row.Unconfirmed > 0 {
 			row.Warnings = append(row.Warnings, row.Protection.Status+": "+row.Protection.Reason)

@@ -113,6 +113,7 @@ func (q *Service) warnings(state *desired.Snapshot, view *identity.View, counter
 		q.HTTP.CertificateWarnings(),
 		store.AuditFailure(q.Store),
 		state.At(view).OrphanedPolicies(q.Now()),
+		state.At(view).MisplacedPolicies(),
 		state.At(view).MergedNames(),
 		lostModes[:min(len(lostModes), desired.MaxReported)],
 	)

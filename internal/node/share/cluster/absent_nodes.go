@@ -73,7 +73,8 @@ func (c *Member) removeDeletedPods(owner string) {
 	}
 }
 
-// missingAddrs returns the addresses of the Kubernetes nodes that gossip should contact.
+// missingAddrs returns the addresses of the Kubernetes nodes that gossip should contact. One that is about to be removed has
+// to return by itself, because a pod may get its address.
 func (c *Member) missingAddrs() (out []netip.Addr) {
 	view := c.index.View()
 	if !c.isReady() {
@@ -81,7 +82,7 @@ func (c *Member) missingAddrs() (out []netip.Addr) {
 	}
 	roster := c.hub.Roster()
 	for name, node := range view.Nodes {
-		if roster.Of(name) == fanout.NodeMissing {
+		if roster.Of(name) == fanout.NodeMissing && !c.kubernetes.RemovesNode(name) {
 			out = append(out, node.Addrs...)
 		}
 	}

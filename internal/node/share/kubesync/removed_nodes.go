@@ -89,6 +89,21 @@ func (k *API) MachineOf(node string) string {
 	return ""
 }
 
+// NodeEnded is like [API.RemovesNode], but a node has not ended while it has a ready pod: a disruption budget can delay its
+// removal for days. A drain leaves the pods of DaemonSets alone, so they do not count.
+func (k *API) NodeEnded(name string) bool {
+	if !k.RemovesNode(name) {
+		return false
+	}
+	view := k.index.View()
+	return !slices.ContainsFunc(view.Workloads, func(w *identity.Workload) bool {
+		if w.Node != name || w.HostNetwork || !w.IsRunning() || w.Unready || w.Labels["pod-template-generation"] != "" {
+			return false
+		}
+		return view.Workload(podPrefix+live.Key(w.Namespace, w.Name)) != nil
+	})
+}
+
 // DeletedPod reports whether a workload that another node has announced is a pod that Kubernetes no longer has there.
 func (k *API) DeletedPod(view *identity.View, w *identity.Workload) bool {
 	// A container that Kubernetes does not manage is in the namespace default, and has no service account.

@@ -55,8 +55,9 @@ var replacements = []struct {
 		p.putNode(m, `"deletionTimestamp": "2000-01-01T00:00:00Z",`, "")
 		p.await("it is present while it answers", 0, func(o *machine) bool { return o.presence(m) == fanout.NodePresent })
 		p.fail(m)
-		p.await("it is removed", 0, func(o *machine) bool { return o.presence(m) == fanout.NodeRemoved })
+		p.await("it is missing while its pod is ready", 0, func(o *machine) bool { return o.presence(m) == fanout.NodeMissing })
 		p.deletePod(m)
+		p.await("it is removed", 0, func(o *machine) bool { return o.presence(m) == fanout.NodeRemoved })
 		p.deleteNode(m)
 		return p.next()
 	}},

@@ -1,0 +1,125 @@
+package state
+
+import (
+	"maps"
+	"slices"
+	"strings"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// RestrictionsBy returns what a set of policies restricts for a workload, in any mode.
+func RestrictionsBy(set *policy.Set, w *identity.Workload) api.Restrictions {
+	r := api.Restrictions{
+		Ingress: len(set.Selecting(w, policy.Ingress)) > 0,
+		Egress:  len(set.Selecting(w, policy.Egress)) > 0,
+		Lookups: set.Lookups(w).Restricted(),
+		Node:    set.ClosesNode(w) != nil,
+	}
+
+	// Another rule may still deny some of these clients, so this errs towards calling a workload open.
+	for _, p := range set.About(w, policy.Ingress) {
+		for i, rule := range p.Rules(policy.Ingress) {
+			if rule.Action == policy.ActionAllow && (rule.Expires.IsZero() || !set.Expired(p, policy.Ingress, i)) {
+				r.AnyClient = r.AnyClient || len(rule.Peers) == 0 || slices.ContainsFunc(rule.Peers, isEveryone)
+				r.AnyAddress = r.AnyAddress || slices.ContainsFunc(rule.Peers, isWorld)
+			}
+		}
+	}
+	return r
+}
+
+func isEveryone(p policy.Peer) bool {
+	all := func(s *metav1.LabelSelector) bool { return s == nil || len(s.MatchLabels)+len(s.MatchExpressions) == 0 }
+	if p.IPBlock != nil {
+		return isWorld(p) && len(p.IPBlock.Except) == 0 && !p.External
+	}
+	return p.Network == policy.NetworkCluster || (p.NamespaceSelector != nil && all(p.NamespaceSelector) && all(p.PodSelector))
+}
+
+func isWorld(p policy.Peer) bool {
+	return p.Network == policy.NetworkWorld || p.IPBlock != nil && strings.HasSuffix(p.IPBlock.CIDR, "/0")
+}
+
+// restrictionsOf returns the restrictions of a workload, which may be a stand-in. It is the only definition of an enforced
+// workload: one whose result has no gap. confirmed is zero if the workload does not run.
+func (t *Table) restrictionsOf(w *identity.Workload, confirmed api.Protection) api.Restrictions {
+	s := t.State
+	r := RestrictionsBy(s.Policies.Set, w)
+	r.Quarantine = s.QuarantineOf(w) != nil
+
+	report, _ := t.ReportOf(w)
+	switch mode := s.Modes.ModeOf(identity.Peer{Kind: identity.Pod, Workload: w}); {
+	case InDoubt(confirmed):
+		r.Gap = confirmed.Reason
+	case mode != policy.Enforce:
+		r.Gap = "mode " + mode.String() + " blocks nothing"
+	case !r.Ingress && !r.Egress:
+		r.Gap = "no policy isolates " + w.Name
+	case !isolatesNext(s.Policies.Set, w):
+		r.Gap = "its policies select a label of one revision, so they will not isolate the next one"
+	case report.Unchained && confirmed.Status != "":
+		r.Gap = "its next workload on " + NodeOf(s.View, w) + " would start without rules"
+	}
+	return r
+}
+
+// revisionLabels are the labels to which a controller gives a new value whenever a service changes.
+var revisionLabels = []string{
+	"pod-template-hash", "rollouts-pod-template-hash", "controller-revision-hash", "pod-template-generation",
+	"controller-uid", "batch.kubernetes.io/controller-uid", "com.docker.compose.config-hash", "io.podman.compose.config-hash",
+}
+
+// isolatesNext reports whether some policy that isolates a workload also selects its successors.
+func isolatesNext(set *policy.Set, w *identity.Workload) bool {
+	return slices.ContainsFunc(slices.Concat(set.Selecting(w, policy.Ingress), set.Selecting(w, policy.Egress)), func(p *policy.Policy) bool {
+		selector := p.Spec.PodSelector
+		return !slices.ContainsFunc(revisionLabels, func(key string) bool {
+			pins := func(e metav1.LabelSelectorRequirement) bool {
+				return e.Key == key && e.Operator == metav1.LabelSelectorOpIn
+			}
+			return selector.MatchLabels[key] != "" || slices.ContainsFunc(selector.MatchExpressions, pins)
+		})
+	})
+}
+
+// weakest returns the restrictions that two workloads have in common.
+func weakest(a, b api.Restrictions) api.Restrictions {
+	if a.Gap == "" {
+		a.Gap = b.Gap
+	}
+	a.Ingress, a.Egress = a.Ingress && b.Ingress, a.Egress && b.Egress
+	a.Lookups, a.Node, a.Quarantine = a.Lookups && b.Lookups, a.Node && b.Node, a.Quarantine && b.Quarantine
+	a.AnyClient, a.AnyAddress = a.AnyClient || b.AnyClient, a.AnyAddress || b.AnyAddress
+	return a
+}
+
+// Restrictions returns those of each service. For one that does not run, they are those of its next workload, if it is
+// among the stand-ins.
+func (t *Table) Restrictions(standIns []*identity.Workload) map[identity.Service]*api.Restrictions {
+	running, stopped := map[identity.Service]*api.Restrictions{}, map[identity.Service]*api.Restrictions{}
+	add := func(to map[identity.Service]*api.Restrictions, w *identity.Workload, confirmed api.Protection) {
+		r := t.restrictionsOf(w, confirmed)
+		if others := to[w.Service]; others != nil {
+			r = weakest(*others, r)
+		}
+		to[w.Service] = &r
+	}
+
+	for _, w := range t.State.View.Workloads {
+		if t.Counts(w) {
+			add(running, w, t.Of(w))
+		} else if !w.HostNetwork {
+			add(stopped, w, api.Protection{})
+		}
+	}
+	for _, w := range standIns {
+		add(stopped, w, api.Protection{})
+	}
+	maps.Copy(stopped, running)
+	return stopped
+}
