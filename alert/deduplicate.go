@@ -238,6 +238,9 @@ func (r *entry) add(a Alert, from policy.Direction) {
 		total.Count = a.Count
 		total.Reason = a.Reason
 		d.Edges = a.Details.Edges
+	case a.Kind == Unprotected: // a state, whose latest description replaces the earlier ones
+		total.Count = 1
+		total.Reason, total.Advice, d.Advice = a.Reason, a.Advice, a.Details.Advice
 	default:
 		total.Count += a.Count
 		// These fields describe the latest event.

@@ -2518,6 +2518,11 @@ rules:
 - apiGroups: [discovery.k8s.io]
   resources: [endpointslices]
   verbs: [get, list, watch]
+# The record of the kubectl plugin's commands, which raise no alert if they reduce protection.
+- apiGroups: [""]
+  resources: [configmaps]
+  resourceNames: [bulkhead-changes]
+  verbs: [get]
 # Jobs that have not run yet, for bulkhead review.
 - apiGroups: [batch]
   resources: [cronjobs]

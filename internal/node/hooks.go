@@ -2,11 +2,13 @@ package node
 
 import (
 	"github.com/bulkhead-firewall/bulkhead/alert"
+	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/detect/alerting"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/detect/delivery"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/detect/detectors"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/detect/outage"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/detect/unprotected"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/attach"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/dataplane"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/desired"
@@ -83,7 +85,10 @@ func (n *Node) connectChanges() {
 		NodeSees:       n.Dataplane.NodeSees,
 		Applied:        n.Tracing.Export,
 		Publishing:     n.Outage.Publishing,
-		Quarantined:    n.History.Quarantined,
+		Quarantined: func(who string, before, after *desired.Snapshot) {
+			n.History.Quarantined(who, before, after)
+			n.Unprotected.Quarantined(who, before, after)
+		},
 	})
 	n.Shadows.Connect(n.Query.ApplyJudged)
 	n.Desired.Subscribe(n.Alerting.RememberChange)
@@ -91,7 +96,14 @@ func (n *Node) connectChanges() {
 	n.Desired.Subscribe(n.Observer.PlanApplied)
 	n.Desired.Subscribe(n.History.PlanApplied)
 	n.Desired.Subscribe(n.Outage.PlanApplied)
-	n.Kubernetes.OnChange(n.History.AddPlan)
+	n.Desired.Subscribe(n.Unprotected.PlanApplied)
+	n.Kubernetes.OnChange(func(p *desired.Plan, c api.RecordedChange) {
+		n.History.AddPlan(p, c)
+		n.Unprotected.Mirrored(p, c)
+	})
+	n.Unprotected.Connect(unprotected.Hooks{
+		Alerts: n.Alerting.OfKind, CloseAlert: n.Alerting.Close, Synced: n.Kubernetes.Synced, Journal: n.Kubernetes.Journal,
+	})
 
 	n.Protection.Connect(func() state.Report {
 		report := n.Dataplane.ActiveRules()

@@ -20,6 +20,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/node/detect/alerting"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/detect/delivery"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/detect/outage"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/detect/unprotected"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/attach"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/dataplane"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/desired"
@@ -73,6 +74,7 @@ type Node struct {
 	Shadows      *shadow.Tracker
 	Alerting     *alerting.Manager
 	Outage       *outage.Monitor
+	Unprotected  *unprotected.Watcher
 	Inventory    *kubesync.Inventory
 	Kubernetes   *kubesync.API   // nil without an API server
 	Cluster      *cluster.Member // nil on a single node
@@ -122,6 +124,7 @@ func (n *Node) create(e env.Env) {
 	n.Shadows = shadow.New(e, n.Desired, n.Dataplane, n.Observer)
 	n.Alerting = alerting.New(e, n.Alerts, n.Delivery, n.Desired, n.Setup, n.Dataplane, n.Observer)
 	n.Outage = outage.New(e, n.Desired)
+	n.Unprotected = unprotected.New(e, n.Desired)
 	n.Inventory = kubesync.NewInventory(e, n.Dataplane)
 	n.Kubernetes = kubesync.NewAPI(e, n.Desired, n.Dataplane, n.Inventory)
 	n.Cluster = cluster.New(e, n.Alerts, n.Desired, n.Setup, n.Dataplane, n.Observer, n.Kubernetes, n.Inventory)
@@ -172,6 +175,7 @@ func (n *Node) registerMetrics(shared prometheus.Collector) {
 // Restore loads the state of the components from the open store. It does not touch the kernel.
 func (n *Node) Restore() error {
 	n.Ledger.Restore()
+	n.Unprotected.Restore()
 	n.Alerting.Restore()
 	if err := n.Desired.Restore(n.Kubernetes.Restore); err != nil {
 		return err

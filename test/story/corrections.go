@@ -9,6 +9,16 @@ import (
 // docs/guides/upgrade.md is generated from it.
 var corrections = []*correction{
 	{
+		since: "v0.9.0", commands: "`alerts`, `status`",
+		result: "An alert of the kind `unprotected` reports protection that ended without a command, and a new unrestricted service. " +
+			"It replaces the warning about a renamed project.",
+		explains: func(d difference) bool {
+			acksMore := d.in("alerts ack") && len(d.current.args) > len(d.previous.args)
+			return d.in("alerts") && d.added("")["kind"] == "unprotected" || acksMore && d.isOfJSON() ||
+				d.in("status") && strings.HasPrefix(d.subject, ".warning") && d.got == nil && strings.Contains(d.previous.stdout, "--map ")
+		},
+	},
+	{
 		since: "v0.9.0", commands: "`protect`",
 		result: "A stopped service that only its name suggests to be a run of a job is no longer skipped. It waits for the answer to the question `ended`.",
 	},

@@ -30,6 +30,7 @@ var laws = []law{
 	{"after a node is added or replaced, every command decides as before, or states a gap of that node", func(*checker, *turn) {}}, // see law_nodes.go
 	{"a quarantine opens nothing", func(*checker, *turn) {}},                                                                       // see quarantine.go
 	{"a suggested command changes the matrix by what its suggestion states; after a suggested restart, all calls still pass", (*checker).adviceHolds},
+	{"if another tool lets a forbidden call pass, one alert reports it, and its command restores the matrix", func(*checker, *turn) {}}, // see law_losses.go
 }
 
 // undoRestores is law 3.

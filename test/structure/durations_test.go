@@ -42,6 +42,7 @@ var sameEvent = map[string]string{
 	"internal/model/rollout.sweepSlack": "an edge does not name the sweep that it is part of",
 
 	"internal/node/detect/alerting.oneChange":                "Kubernetes has no transaction for the policies of a chart",
+	"internal/node/detect/unprotected.sameCause":             "other tools write and delete objects one by one, and a deletion has no author",
 	"internal/node/enforce/dataplane.deniedFor":              "the kernel does not report that the element of a denied peer has expired",
 	"internal/node/enforce/dataplane.frameTransit":           "the guard cannot tell which rules of the namespace a frame has passed",
 	"internal/node/enforce/dataplane/lookups.searchTime":     "a query does not say that it comes from a search list",

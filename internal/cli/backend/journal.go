@@ -7,7 +7,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"net/http"
 	"slices"
 
@@ -19,15 +18,11 @@ import (
 )
 
 const (
-	journalName = "bulkhead-changes"
-	journalKey  = "changes.json.gz"
-
-	// centralJournal is the namespace of the administrators' journal. It exists wherever Bulkhead is installed.
-	centralJournal = metav1.NamespaceSystem
+	journalName    = history.JournalName
+	centralJournal = history.CentralJournal
 
 	maxEntries      = 100
 	maxJournalBytes = 900 << 10 // compressed; a ConfigMap holds 1 MiB
-	maxJournalText  = 64 << 20
 )
 
 var errTooLarge = errors.New("it is too large")
@@ -70,12 +65,8 @@ func (b *Cluster) readJournal(ctx context.Context, namespace string) (*journal, 
 }
 
 // decode sets the entries from the data of the ConfigMap.
-func (j *journal) decode() error {
-	text, err := gzip.NewReader(bytes.NewReader(j.BinaryData[journalKey]))
-	if err == nil {
-		err = json.NewDecoder(io.LimitReader(text, maxJournalText)).Decode(&j.entries)
-	}
-	if err != nil {
+func (j *journal) decode() (err error) {
+	if j.entries, err = history.DecodeJournal(j.BinaryData); err != nil {
 		return api.Errorf(api.Internal, "ConfigMap %s/%s is not a journal of changes: %v; delete it to start a new one",
 			j.Namespace, journalName, err)
 	}
@@ -94,8 +85,8 @@ func (j *journal) encode() error {
 		w := gzip.NewWriter(&data)
 		_, _ = w.Write(text) // a buffer cannot fail
 		_ = w.Close()
-		if data.Len() <= maxJournalBytes && len(text) <= maxJournalText {
-			j.BinaryData = map[string][]byte{journalKey: data.Bytes()}
+		if data.Len() <= maxJournalBytes && len(text) <= history.MaxJournalText {
+			j.BinaryData = map[string][]byte{history.JournalKey: data.Bytes()}
 			j.noteDropped(j.entries[n:])
 			return nil
 		}

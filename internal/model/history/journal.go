@@ -1,7 +1,11 @@
 package history
 
 import (
+	"bytes"
+	"compress/gzip"
+	"encoding/json"
 	"fmt"
+	"io"
 	"slices"
 	"strings"
 	"time"
@@ -13,6 +17,26 @@ import (
 
 // FirstEntry is below the numbers of all entries, which are Unix times in milliseconds, and above all other numbers.
 const FirstEntry = 1000 * FirstObjectChange
+
+// The plugin keeps its entries in ConfigMaps, which are called journals.
+const (
+	JournalName = "bulkhead-changes"
+	JournalKey  = "changes.json.gz" // of the binary data
+
+	// CentralJournal is the namespace of the administrators' journal. It exists wherever Bulkhead is installed.
+	CentralJournal = "kube-system"
+	// MaxJournalText limits the bytes of a journal before compression.
+	MaxJournalText = 64 << 20
+)
+
+// DecodeJournal returns the entries in the data of a journal, newest first.
+func DecodeJournal(data map[string][]byte) (entries []Entry, _ error) {
+	text, err := gzip.NewReader(bytes.NewReader(data[JournalKey]))
+	if err == nil {
+		err = json.NewDecoder(io.LimitReader(text, MaxJournalText)).Decode(&entries)
+	}
+	return entries, err
+}
 
 // Entry is the plugin's own record of one command that wrote Kubernetes objects. Daemons see only the single writes, so
 // they cannot tell where a command begins and ends.

@@ -185,7 +185,7 @@ func ProtectionBy(set *policy.Set, mode policy.Mode, w *identity.Workload) api.P
 	switch {
 	case len(set.About(w, policy.Ingress))+len(set.About(w, policy.Egress)) == 0:
 		return api.Protection{Status: api.ProtectionOpen, Reason: "no policy selects it"}
-	case !restricts(set, w):
+	case !Restricts(set, w):
 		return api.Protection{Status: api.ProtectionOpen, Reason: "its policies only allow, and do not isolate it"}
 	case mode != policy.Enforce:
 		return api.Protection{Status: api.ProtectionOpen, Reason: "mode " + mode.String() + " blocks nothing"}
@@ -193,8 +193,8 @@ func ProtectionBy(set *policy.Set, mode policy.Mode, w *identity.Workload) api.P
 	return api.Protection{Status: api.ProtectionEnforced}
 }
 
-// restricts reports whether some policy can deny a connection of a workload.
-func restricts(set *policy.Set, w *identity.Workload) bool {
+// Restricts reports whether some policy can deny a connection of a workload.
+func Restricts(set *policy.Set, w *identity.Workload) bool {
 	denies := func(r policy.Rule) bool { return r.Action == policy.ActionDeny }
 	for _, dir := range []policy.Direction{policy.Ingress, policy.Egress} {
 		for _, p := range set.About(w, dir) {

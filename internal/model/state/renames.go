@@ -21,6 +21,7 @@ const maxRenamed = 10
 // the name of a project from its folder, so a rename can be an accident.
 type Rename struct {
 	Workload *identity.Workload // one of the open services
+	Services []identity.Service // all of them
 	Reason   string
 	Advice   string
 }
@@ -109,6 +110,7 @@ func renamedProject(former, current string, projects map[string]composeProject, 
 			namesakes++
 			if now.replaces(before) {
 				open = append(open, words.Service(now.workload.Service))
+				r.Services = append(r.Services, now.workload.Service)
 				r.Workload = cmp.Or(r.Workload, now.workload)
 			}
 		}
@@ -140,6 +142,7 @@ func (p composeProject) renamedServices(words directory.Words) (out []Rename) {
 		service := words.Service(p[name].workload.Service)
 		out = append(out, Rename{
 			Workload: p[name].workload,
+			Services: []identity.Service{p[name].workload.Service},
 			Reason: fmt.Sprintf("no policy is enforced for %s, which is newer than the protected %s, which has stopped",
 				service, count.List(former, maxRenamed)),
 			Advice: fmt.Sprintf("if it is meant to be open: %s; if it was %s, carry the policies over: %s",

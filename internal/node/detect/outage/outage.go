@@ -1,6 +1,5 @@
-// Package outage reports lost protection that no packet shows: a node without a daemon, containers that cannot start, the
-// emergency switch, and a protected service that has returned under another name. It also applies the switch that was used
-// while the daemon was down.
+// Package outage reports lost protection that no packet shows: a node without a daemon, containers that cannot start, and
+// the emergency switch. It also applies the switch that was used while the daemon was down.
 package outage
 
 import (
@@ -46,8 +45,6 @@ type Monitor struct {
 
 	mu     sync.Mutex
 	absent map[string]*absence // by node
-
-	renames map[string]bool // the reasons of the current alerts; used only by Run
 }
 
 // Hooks are the calls into components that know about other nodes.
@@ -100,7 +97,6 @@ func (m *Monitor) Run(ctx context.Context) error {
 		m.forgetFailedStarts()
 		m.checkNodes()
 		m.closeEnded()
-		m.checkRenames()
 	})
 }
 

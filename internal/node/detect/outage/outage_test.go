@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"log/slog"
-	"net/netip"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -12,12 +11,9 @@ import (
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/alert"
-	"github.com/bulkhead-firewall/bulkhead/api"
-	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/files/downtime"
 	"github.com/bulkhead-firewall/bulkhead/internal/node"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/detect/outage"
-	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/desired"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/nodetest"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/config"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/env"
@@ -103,56 +99,6 @@ func TestOvertakenDaemonKeepsFailedStarts(t *testing.T) {
 			t.Errorf("got %+v, %v; want the failed start of shop/web", r.files.FailedStarts(), err)
 		}
 	})
-}
-
-// run starts containers of Compose, named project/service.
-func (r *rig) run(names string) {
-	for _, name := range strings.Fields(names) {
-		project, service, _ := strings.Cut(name, "/")
-		r.now = r.now.Add(time.Second)
-		r.node.Index.Upsert(identity.Workload{
-			ID: name, Namespace: "default", Name: project + "-" + service + "-1", Local: true, Source: identity.SourceCNI, Since: r.now,
-			Labels:  identity.Labels{"com.docker.compose.project": project, "com.docker.compose.service": service},
-			Service: identity.Service{Namespace: "default", Name: project + "-" + service},
-			Addrs:   []netip.Addr{netip.AddrFrom4([4]byte{192, 0, 2, byte(r.now.Unix())})},
-		})
-	}
-}
-
-func TestRenames(t *testing.T) {
-	const policy = `{apiVersion: bulkhead.dev/v1alpha1, kind: Policy, metadata: {name: shop, namespace: default},
-  spec: {podSelector: {matchLabels: {com.docker.compose.project: shop}}, policyTypes: [Ingress]}}`
-	for _, tt := range []struct{ name, before, stop, start, decided, want string }{
-		{name: "project", stop: "shop/db shop/web", start: "store/db store/web", want: "--map shop=store"},
-		{name: "service", stop: "shop/db", start: "shop/sql", want: "--map shop/db=shop/sql"},
-		{name: "a second environment", start: "store/db store/web"},
-		{name: "an older project", before: "store/db store/web", stop: "shop/db shop/web"},
-		{name: "another application", stop: "shop/db shop/web", start: "blog/db blog/app"},
-		{name: "a new service", start: "shop/cache"},
-		{name: "a decision", stop: "shop/db", start: "shop/sql", decided: "default/shop-sql"},
-	} {
-		r := newRig(t)
-		apply := func(request api.ApplyRequest) {
-			if _, _, err := r.node.Desired.Apply(t.Context(), request, func(*desired.Plan) error { return nil }); err != nil {
-				t.Fatal(err)
-			}
-		}
-		r.run(tt.before + " shop/db shop/web")
-		apply(api.ApplyRequest{Mode: "enforce", Files: []api.File{{Name: "shop.yaml", Data: policy}}})
-		for _, id := range strings.Fields(tt.stop) {
-			r.node.Index.Withdraw(id, identity.SourceCNI)
-		}
-		r.run(tt.start)
-		if tt.decided != "" {
-			apply(api.ApplyRequest{Mode: "learn", Services: []string{tt.decided}})
-		}
-
-		r.Check()
-		r.Check()
-		if tt.want == "" && len(r.alerts) > 0 || tt.want != "" && (len(r.alerts) != 1 || !strings.Contains(r.alerts[0].Advice, tt.want)) {
-			t.Errorf("%s: got %+v, want %q", tt.name, r.alerts, tt.want)
-		}
-	}
 }
 
 // The daemon finds some containers only after it has applied the switch, or even its lift.

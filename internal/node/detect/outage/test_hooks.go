@@ -4,7 +4,4 @@ package outage
 func (m *Monitor) CloseEnded() { m.closeEnded() }
 
 // Check runs the checks that raise alerts once.
-func (m *Monitor) Check() {
-	m.checkNodes()
-	m.checkRenames()
-}
+func (m *Monitor) Check() { m.checkNodes() }

@@ -1,0 +1,152 @@
+package unprotected
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/alert"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
+)
+
+const (
+	// sameCause is the longest time between the beginnings of two losses that share an alert.
+	sameCause = 15 * time.Second
+	// recordDelay is how long the record of another host's alert may take to arrive.
+	recordDelay = time.Minute
+)
+
+// episode identifies an alert. Its name depends only on what was lost, so hosts that find the same loss share one.
+type episode struct {
+	Name   string    `json:"name"`
+	Kind   string    `json:"kind"`
+	Client string    `json:"client"` // the first service, on which the ID depends
+	Scope  string    `json:"scope"`
+	Began  time.Time `json:"began"`
+}
+
+func isAcknowledged(a alert.Alert) bool { return !a.Details.Acked.IsZero() }
+
+// acceptAcknowledged makes the current state that of the records whose alert a user has acknowledged.
+func (w *Watcher) acceptAcknowledged(s *state.State, running members, listed []alert.Alert) {
+	acknowledged := map[string]bool{}
+	for _, a := range listed {
+		acknowledged[a.Details.Episode] = isAcknowledged(a)
+	}
+	for sub, r := range w.records {
+		if r.Alert.Name != "" && acknowledged[r.Alert.Name] {
+			r.Parts &= protectionOf(s, sub, running.workloadsOf(s, sub)).active()
+			r.Since, r.Stray, r.Accepted, r.Alert = w.env.Now(), false, true, episode{}
+			w.put(sub, r)
+			delete(w.lapses, sub)
+		}
+	}
+}
+
+// report keeps one alert open for each cause of some findings, and closes all others. It reports whether any is still open.
+func (w *Watcher) report(s *state.State, found []finding, listed []alert.Alert) (isOpen bool) {
+	open := map[string]episode{}
+	continues := map[subject]bool{}
+	for _, f := range found {
+		if e := w.records[f.subject].Alert; e.Kind == f.kind {
+			open[e.Name], continues[f.subject] = e, true
+		}
+	}
+	for sub, r := range w.records {
+		if r.Alert.Name != "" && !continues[sub] {
+			r.Alert = episode{}
+			w.put(sub, r)
+		}
+	}
+
+	groups := map[string][]finding{}
+	for _, f := range found {
+		r := w.records[f.subject]
+		if !continues[f.subject] {
+			r.Alert = episodeOf(f, open, listed)
+			open[r.Alert.Name] = r.Alert
+			w.put(f.subject, r)
+		}
+		groups[r.Alert.Name] = append(groups[r.Alert.Name], f)
+	}
+
+	for _, name := range slices.Sorted(maps.Keys(groups)) {
+		a := w.alertOf(s, open[name], groups[name])
+		isListed := slices.ContainsFunc(listed, func(o alert.Alert) bool { return o.Details.Episode == name })
+
+		// An earlier daemon knew the causes, so its text stays until the findings change.
+		if last, isSent := w.sent[name]; last != a.Reason && (isSent || !isListed) {
+			w.env.Alerts.Send(a)
+		}
+		w.sent[name] = a.Reason
+	}
+	return w.closeEnded(open, listed) || len(open) > 0
+}
+
+// episodeOf returns the open episode that has the cause of a finding, or a new one.
+func episodeOf(f finding, open map[string]episode, listed []alert.Alert) episode {
+	for _, name := range slices.Sorted(maps.Keys(open)) {
+		e := open[name]
+
+		// A loss without a change of its own is that of a service which has started after the others.
+		inScope := e.Scope == f.scope && len(f.causes) == 0
+		if f.kind == kindRenamed {
+			inScope = e.Client == f.rename.Services[0].String()
+		}
+		if e.Kind == f.kind && (inScope || f.kind == kindLost && f.began.Sub(e.Began).Abs() < sameCause) {
+			return e
+		}
+	}
+
+	e := episode{Kind: f.kind, Client: f.String(), Scope: f.scope, Began: f.began}
+	if f.kind == kindRenamed {
+		e.Client = f.rename.Services[0].String()
+	}
+	for n := 1; ; n++ {
+		e.Name = fmt.Sprintf("%s in %s, number %d", episodeTitles[f.kind], f.scope, n)
+		i := slices.IndexFunc(listed, func(a alert.Alert) bool { return a.Details.Episode == e.Name })
+		switch _, isOwn := open[e.Name]; {
+		case isOwn || i >= 0 && isAcknowledged(listed[i]):
+		case i >= 0: // another host has raised it
+			e.Client = listed[i].Client.Service
+			return e
+		default:
+			return e
+		}
+	}
+}
+
+var episodeTitles = map[string]string{kindLost: "loss of protection", kindRenamed: "rename", kindNew: "new service"}
+
+// closeEnded closes the alerts that no record of any node has. It reports whether one of them has to wait.
+func (w *Watcher) closeEnded(open map[string]episode, listed []alert.Alert) (waits bool) {
+	var recorded map[string]bool
+	for _, a := range listed {
+		name := a.Details.Episode
+		if _, isOpen := open[name]; isOpen || name == "" { // an earlier release has raised one without an episode
+			continue
+		}
+		_, isOwn := w.sent[name]
+		if isAcknowledged(a) {
+			delete(w.sent, name)
+			continue
+		}
+
+		if recorded == nil {
+			recorded = map[string]bool{}
+			for _, r := range w.table.All() {
+				recorded[r.Alert.Name] = true
+			}
+		}
+		switch {
+		case recorded[name]:
+		case isOwn || w.owner == "" || a.Node == w.owner || w.env.Now().After(a.First.Add(recordDelay)):
+			w.hooks.CloseAlert(a.ID)
+			delete(w.sent, name)
+		default:
+			waits = true
+		}
+	}
+	return waits
+}

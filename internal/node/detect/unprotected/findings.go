@@ -1,0 +1,148 @@
+package unprotected
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+const (
+	// settleTime is how long a difference must last. It covers the writes of one commit, and the time until the plugin has
+	// recorded its command.
+	settleTime = 15 * time.Second
+	// shutdownTime replaces it while no workload is ready. The pods of a deleted service outlast its policies by their grace
+	// period, which is 30 seconds by default.
+	shutdownTime = 45 * time.Second
+	// lateEntry is how long journals are read for a difference, because the plugin may first wait for a slow node.
+	lateEntry = 2 * time.Minute
+)
+
+// The kinds of findings. They are stored.
+const (
+	kindLost    = "lost"
+	kindRenamed = "renamed"
+	kindNew     = "new"
+)
+
+// finding is a subject that needs an open alert.
+type finding struct {
+	subject
+	kind  string
+	scope string
+
+	lost   parts // for kindLost, with now and causes
+	now    protection
+	causes []cause
+	began  time.Time
+
+	rename *state.Rename // for kindRenamed
+}
+
+// findings returns the differences that have lasted, sorted. waiting reports whether there are others.
+func (w *Watcher) findings(ctx context.Context, s *state.State, running members) (found []finding, waiting bool) {
+	ctx, cancel := context.WithTimeout(ctx, journalWait)
+	defer cancel()
+	read, now := journals{}, w.env.Now()
+	renames := map[identity.Service]*state.Rename{}
+	for _, r := range s.Renames(now) {
+		for _, service := range r.Services {
+			renames[service] = &r
+		}
+	}
+
+	for sub, r := range w.records {
+		// An alert about a loss stays open while its subject is stopped, because the next workload would lack the same.
+		runs := len(running[sub]) > 0
+		if !runs && r.Alert.Kind != kindLost {
+			if l := w.lapses[sub]; l != nil {
+				l.since = time.Time{}
+			}
+			continue
+		}
+
+		workloads := running.workloadsOf(s, sub)
+		f := finding{subject: sub}
+		if r.Parts != 0 && workloads != nil {
+			f.now = protectionOf(s, sub, workloads)
+			f.lost = r.Parts &^ f.now.active()
+		}
+		switch {
+		case f.lost != 0:
+			f.kind = kindLost
+		case renames[sub.Service] != nil && sub.quarantine == "" && !r.Accepted:
+			f.kind, f.rename = kindRenamed, renames[sub.Service]
+		case r.Stray && !isDecided(s, sub.Service):
+			f.kind = kindNew
+		default:
+			continue
+		}
+
+		if f.kind != kindRenamed && !w.hasLasted(&f, workloads) {
+			waiting = true
+			continue
+		}
+		if f.kind == kindLost {
+			if declared := f.lost & w.declared(ctx, read, f, workloads[0]); declared != 0 {
+				w.accept(sub, r.Parts&^declared)
+				f.lost &^= declared
+			}
+		}
+		if f.scope = scopeOf(s, sub); f.kind != kindLost || f.lost != 0 {
+			found = append(found, f)
+		}
+	}
+
+	for sub := range w.lapses {
+		if _, known := w.records[sub]; !known {
+			delete(w.lapses, sub)
+		}
+	}
+	slices.SortFunc(found, func(a, b finding) int { return compareSubjects(a.subject, b.subject) })
+	return found, waiting
+}
+
+// isDecided reports whether a mode that blocks nothing was set for a service itself.
+func isDecided(s *state.State, service identity.Service) bool {
+	mode := s.Modes.Resolve(service)
+	return mode.Mode != policy.Enforce && mode.Source >= state.FromAnnotation && mode.Source != state.FromAll
+}
+
+// hasLasted reports whether a finding is due, and sets its beginning and its causes.
+func (w *Watcher) hasLasted(f *finding, workloads []*identity.Workload) bool {
+	l, now := w.lapseOf(f.subject), w.env.Now()
+	if l.since.IsZero() {
+		l.since = now
+	}
+	f.began, f.causes = l.since, l.causes
+	if len(l.causes) > 0 {
+		f.began = l.causes[0].at
+	}
+
+	wait := shutdownTime
+	if slices.ContainsFunc(workloads, func(x *identity.Workload) bool { return !x.Unready }) {
+		wait = settleTime
+	}
+	return w.records[f.subject].Alert.Kind == f.kind || !now.Before(l.since.Add(wait))
+}
+
+// declared returns the parts that commands have taken without a change that this daemon has seen them make.
+func (w *Watcher) declared(ctx context.Context, read journals, f finding, x *identity.Workload) parts {
+	r, now := w.records[f.subject], w.env.Now()
+	if f.quarantine != "" {
+		_, lifted := w.desired.QuarantineLifted(x, r.Since)
+		if expired := !r.Until.IsZero() && !now.Before(r.Until); lifted || expired {
+			return quarantined
+		}
+		return 0
+	}
+
+	isRecent := r.Alert.Kind != kindLost || now.Before(w.lapseOf(f.subject).since.Add(lateEntry))
+	if w.env.Config.Kubernetes == nil || !isRecent {
+		return 0
+	}
+	return w.declaredByPlugin(ctx, read, r, x)
+}

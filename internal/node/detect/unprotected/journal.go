@@ -1,0 +1,102 @@
+package unprotected
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/history"
+	"github.com/bulkhead-firewall/bulkhead/internal/rules/policytext"
+	"github.com/bulkhead-firewall/bulkhead/kube"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// journalWait limits the time in which one check reads journals.
+const journalWait = 10 * time.Second
+
+// journals has the entries that one check has read, by namespace.
+type journals map[string][]history.Entry
+
+// declaredByPlugin returns the parts that commands of the plugin have taken from a service since its record was made. A
+// journal that cannot be read declares nothing.
+func (w *Watcher) declaredByPlugin(ctx context.Context, read journals, r record, x *identity.Workload) (taken parts) {
+	for _, namespace := range []string{history.CentralJournal, x.Namespace} {
+		if _, isRead := read[namespace]; !isRead {
+			entries, err := w.hooks.Journal(ctx, namespace)
+			if err != nil {
+				w.env.Log.Warn("commands that reduced protection are not recognized", "namespace", namespace, "err", err)
+			}
+			read[namespace] = entries
+		}
+
+		for _, e := range read[namespace] {
+			if e.Time.Before(r.Since) || e.Declined {
+				continue
+			}
+
+			// A team can write anything into its journal, but change only its own policies.
+			isCentral := namespace == history.CentralJournal
+			if isCentral && slices.ContainsFunc(e.Modes, func(m api.ModeEdit) bool { return w.lowers(m, r, x) }) {
+				return r.Parts
+			}
+			for _, edit := range e.Writes() {
+				if edit.Namespace == x.Namespace || isCentral && edit.Namespace == "" {
+					taken |= takenBy(edit, r, x)
+				}
+			}
+		}
+	}
+	return taken
+}
+
+// lowers reports whether the edit of a Namespace can have ended the enforcement of a workload.
+func (w *Watcher) lowers(m api.ModeEdit, r record, x *identity.Workload) bool {
+	if m.Namespace != x.Namespace || m.Mode == policy.Enforce.String() {
+		return false
+	}
+	switch {
+	case m.Service == "":
+		return r.ModeFrom == api.ModeFromLabel || r.ModeFrom == api.ModeFromConfig
+	case m.Service == kube.ModeLimit:
+		return r.ModeFrom == api.ModeFromPolicy
+	case m.Mode == "" && r.ModeFrom != api.ModeFromAnnotation:
+		return false
+	}
+
+	named := identity.Service{Namespace: m.Namespace, Name: m.Service}
+	remembered := w.env.Index.Remembered(x.Service)
+	return named == x.Service || named == x.Application() || slices.Contains(w.env.Index.Twins(x.Service), named) ||
+		remembered != nil && slices.Contains(remembered.OtherNames, m.Service)
+}
+
+// takenBy returns the parts that the edit of a policy takes from a workload, if no other policy gives them.
+func takenBy(edit api.PolicyText, r record, x *identity.Workload) (taken parts) {
+	before, after := setOf(edit, edit.Before), setOf(edit, edit.After)
+	if l := after.Lookups(x); len(l.Policies) > 0 && !l.Restricted() { // one list can allow every name
+		taken = lookups
+	}
+	if len(r.Policies) < maxPolicies && !slices.Contains(r.Policies, policy.Key(edit.PolicyName).String()) {
+		return taken
+	}
+
+	enforces := func(p *policy.Policy) bool { return p.WorkloadMode() == policy.Enforce }
+	dropsMode := slices.ContainsFunc(before.Applying(x), enforces) && !slices.ContainsFunc(after.Applying(x), enforces)
+	if dropsMode && r.ModeFrom == api.ModeFromPolicy {
+		return r.Parts
+	}
+	return taken | partsBy(before, x)&^partsBy(after, x)
+}
+
+// setOf returns a set with one version of an edited policy. It is empty if that is absent or invalid.
+func setOf(edit api.PolicyText, text string) *policy.Set {
+	if p, _ := policytext.Parse(text); p != nil {
+		p.Namespace = edit.Namespace
+		if set, err := policy.NewSet(*p); err == nil {
+			return set
+		}
+	}
+	empty, _ := policy.NewSet() // nothing in it can be invalid
+	return empty
+}

@@ -1,0 +1,167 @@
+package unprotected
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/directory"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/ledger"
+	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+const (
+	// renewEvery is how often the record of a running service is written without a change, so that it does not expire.
+	renewEvery = directory.GoneAfter / 4
+	// maxPolicies limits the policies that a record names.
+	maxPolicies = 8
+)
+
+// subject is a service, or the target of a quarantine.
+type subject struct {
+	identity.Service
+	quarantine string // the kind of the target; empty for a service
+}
+
+func (s subject) target() state.QuarantineTarget {
+	return state.QuarantineTarget{Kind: s.quarantine, Namespace: s.Namespace, Name: s.Name}
+}
+
+func (s subject) key(owner string) string { return owner + "|" + s.quarantine + "|" + s.String() }
+
+func compareSubjects(a, b subject) int { return strings.Compare(a.key(""), b.key("")) }
+
+// parts is a set of the things that protect a subject. It is stored, so new parts go last.
+type parts uint8
+
+const (
+	someRule parts = 1 << iota // a policy can deny some call
+	ingress
+	egress
+	lookups
+	closedNode
+	quarantined
+
+	isolation = ingress | egress
+)
+
+// partsBy returns what a set of policies gives to a workload in mode enforce.
+func partsBy(set *policy.Set, w *identity.Workload) (p parts) {
+	r := state.RestrictionsBy(set, w)
+	for i, has := range []bool{state.Restricts(set, w), r.Ingress, r.Egress, r.Lookups, r.Node} {
+		if has {
+			p |= 1 << i
+		}
+	}
+	return p
+}
+
+// protection is what all workloads of a subject have in common.
+type protection struct {
+	written parts // by its policies, in any mode
+	mode    policy.Mode
+}
+
+// active returns the parts that block calls.
+func (p protection) active() parts {
+	if p.mode != policy.Enforce {
+		return 0
+	}
+	return p.written
+}
+
+func protectionOf(s *state.State, sub subject, workloads []*identity.Workload) protection {
+	if sub.quarantine != "" {
+		if s.Ordered.Sets()[sub.target()] == nil {
+			return protection{mode: policy.Enforce}
+		}
+		return protection{quarantined, policy.Enforce}
+	}
+
+	p := protection{^quarantined, policy.Enforce}
+	for _, w := range workloads {
+		p.written &= partsBy(s.Policies.Set, w)
+		p.mode = min(p.mode, s.Modes.ModeOf(identity.Peer{Kind: identity.Pod, Workload: w}))
+	}
+	return p
+}
+
+// record is the last known protection of a subject. That of an unprotected service only shows that it is not new.
+type record struct {
+	// Version counts the writes. It is 0 at first sight, so a node that lacks the ledger yet replaces nothing.
+	Version uint64    `json:"version,omitempty"`
+	Written time.Time `json:"written"`
+	Since   time.Time `json:"since"` // of the following fields
+
+	Parts    parts     `json:"parts,omitempty"`
+	Policies []string  `json:"policies,omitempty"` // that give them
+	ModeFrom string    `json:"modeFrom,omitempty"` // as in api.ModeOrigin
+	Until    time.Time `json:"until,omitzero"`     // the end of a quarantine
+
+	Stray    bool `json:"stray,omitempty"`    // it began unrestricted beside services that were all enforced
+	Accepted bool `json:"accepted,omitempty"` // a user has acknowledged that it is unrestricted
+
+	Alert episode `json:"alert,omitzero"` // that is open
+}
+
+var recordRules = ledger.Rules[record]{
+	Merge: func(a, b record) record {
+		if a.Written.IsZero() {
+			return b
+		}
+		b.Policies = b.Policies[:min(len(b.Policies), maxPolicies)]
+		return slices.MaxFunc([]record{a, b}, func(x, y record) int {
+			return cmp.Or(cmp.Compare(x.Version, y.Version), cmp.Compare(x.Parts, y.Parts), y.Written.Compare(x.Written),
+				cmp.Compare(fmt.Sprint(x), fmt.Sprint(y)))
+		})
+	},
+	Until: func(r record) time.Time { return r.Written.Add(directory.GoneAfter + renewEvery) },
+	Bytes: 16 << 20,
+}
+
+// recordsOf returns the records of one owner.
+func recordsOf(all map[string]record, owner string) map[subject]record {
+	out := map[subject]record{}
+	for key, r := range all {
+		rest, isOwn := strings.CutPrefix(key, owner+"|")
+		kind, name, _ := strings.Cut(rest, "|")
+		if service, err := identity.ParseService(name); isOwn && err == nil {
+			out[subject{service, kind}] = r
+		}
+	}
+	return out
+}
+
+// put stores a record, and sends it to the other nodes.
+func (w *Watcher) put(sub subject, r record) {
+	if old, known := w.records[sub]; known {
+		r.Version = old.Version + 1
+	}
+	r.Written = w.env.Now().UTC()
+	w.records[sub] = r
+	w.table.Add(sub.key(w.owner), r)
+	w.version++ // any other difference is a write of another node, or a record beyond the limit
+	w.settled = nil
+}
+
+// providers names the policies that give a workload its protection. A policy that only adds rules is left out, so that one
+// for the whole cluster does not change every record.
+func providers(set *policy.Set, w *identity.Workload) (names []string) {
+	all := set.Applying(w)
+	essential := slices.DeleteFunc(slices.Clone(all), func(p *policy.Policy) bool {
+		return !p.Isolates(policy.Ingress) && !p.Isolates(policy.Egress) && p.Spec.Lookups == nil && p.WorkloadMode() != policy.Enforce
+	})
+	if len(essential) > 0 {
+		all = essential
+	}
+	for _, p := range all {
+		names = append(names, p.Key().String())
+	}
+	names = ordered.Union(names)
+	return names[:min(len(names), maxPolicies)]
+}

@@ -1,0 +1,177 @@
+package unprotected
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/bulkhead-firewall/bulkhead/alert"
+	"github.com/bulkhead-firewall/bulkhead/internal/directory"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
+	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/advice"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/count"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// maxNamed limits the names in a sentence, and the services in a command.
+const maxNamed = 20
+
+// alertOf returns the alert about the findings of an episode.
+func (w *Watcher) alertOf(s *state.State, e episode, group []finding) alert.Alert {
+	now, words := w.env.Now(), directory.WordsOf(s.View)
+	a := alert.Alert{
+		Kind: alert.Unprotected, Severity: alert.High, Verdict: policy.Allow, Time: now, First: now, Last: now, Count: 1,
+		Node: w.env.Config.Node, Client: alert.Party{Service: e.Client}, Details: &alert.Details{Episode: e.Name},
+	}
+	if display := words.Name(e.Client); display != e.Client {
+		a.Client.DisplayName = display
+	}
+
+	switch e.Kind {
+	case kindRenamed:
+		r := group[0].rename
+		a.Reason, a.Advice, a.Client.Workload = r.Reason, r.Advice, state.RulesKey(r.Workload)
+	case kindNew:
+		a.Severity = alert.Medium
+		a.Reason = fmt.Sprintf("all other services of %s are enforced, but no policy restricts the new %s", e.Scope, namesOf(words, group))
+		a.Advice = "protect it: " + suggest(&a, protecting(words, group)) + "; if it is meant to be open, acknowledge this alert"
+	default:
+		a.Reason = w.describeLoss(words, group)
+		a.Advice = "restore it: " + suggest(&a, restoring(s, words, group)) + "; to accept the new state, acknowledge this alert"
+	}
+	return a
+}
+
+// suggest adds commands that are to be run in order to an alert, and returns them as one line.
+func suggest(a *alert.Alert, list []advice.Advice) string {
+	a.Details.Advice = list
+	var lines []string
+	for _, x := range list {
+		lines = append(lines, x.Command)
+	}
+	return strings.Join(lines, " && ")
+}
+
+func storedNames(group []finding) (names []string) {
+	for _, f := range group {
+		names = append(names, f.String())
+	}
+	return names
+}
+
+func namesOf(words directory.Words, group []finding) string {
+	return count.List(words.Names(storedNames(group)), maxNamed)
+}
+
+// describeLoss names what each service has lost, and the causes.
+func (w *Watcher) describeLoss(words directory.Words, group []finding) string {
+	var kinds, sentences, authors, policies []string
+	byKind := map[string][]finding{}
+	for _, f := range group {
+		text := lossText(words, f)
+		if byKind[text] == nil {
+			kinds = append(kinds, text)
+		}
+		byKind[text] = append(byKind[text], f)
+		for _, c := range f.causes {
+			if c.who != "" {
+				authors = append(authors, c.who)
+			}
+		}
+		if f.lost&^f.now.written != 0 {
+			policies = append(policies, w.records[f.subject].Policies...)
+		}
+	}
+
+	for _, text := range kinds {
+		sentences = append(sentences, namesOf(words, byKind[text])+" lost "+text)
+	}
+	if len(policies) > 0 {
+		sentences = append(sentences, "that came from "+count.List(ordered.Union(policies), maxNamed))
+	}
+	author := "no command of Bulkhead declared this"
+	if len(authors) > 0 {
+		author += ", and it was done by " + count.List(ordered.Union(authors), maxNamed)
+	}
+	return strings.Join(append(sentences, author), "; ")
+}
+
+func lossText(words directory.Words, f finding) string {
+	var texts []string
+	if f.now.mode != policy.Enforce {
+		texts = append(texts, "mode enforce (now "+f.now.mode.String()+")")
+	}
+	gone := f.lost &^ f.now.written
+	if gone&isolation != 0 {
+		gone &^= someRule
+	}
+	for i, text := range []string{"all Deny rules", "the isolation of ingress", "the isolation of egress", "the restriction of DNS lookups",
+		"the restriction of calls from the " + words.Node(), "its quarantine"} {
+		if gone&(1<<i) != 0 {
+			texts = append(texts, text)
+		}
+	}
+	return strings.Join(texts, " and ")
+}
+
+// restoring returns the commands that end some losses. Undoing their causes is exact, so it is preferred.
+func restoring(s *state.State, words directory.Words, group []finding) (list []advice.Advice) {
+	var changes []uint64
+	var modes, policies []finding
+	for _, f := range group {
+		canUndo := len(f.causes) > 0 && !slices.ContainsFunc(f.causes, func(c cause) bool { return c.number == 0 })
+		switch {
+		case f.quarantine != "":
+			line := command.Quarantine(f.target().Shown(s.View)).String()
+			list = append(list, advice.Advice{Command: line, Purpose: advice.Quarantine, Services: []string{f.String()}})
+		case canUndo:
+			for _, c := range f.causes {
+				changes = append(changes, c.number)
+			}
+		case f.lost&^f.now.written == 0:
+			modes = append(modes, f)
+		default:
+			policies = append(policies, f)
+		}
+	}
+
+	for _, number := range slices.Backward(ordered.Union(changes)) {
+		list = append(list, advice.Advice{Command: command.Undo(number).String(), Purpose: advice.Undo, Change: number})
+	}
+	if len(modes) > maxNamed {
+		modes, policies = nil, append(policies, modes...)
+	}
+	for _, f := range modes {
+		line := command.Mode(words.Service(f.Service), policy.Enforce.String()).String()
+		list = append(list, advice.Advice{Command: line, Purpose: advice.Enforce, Services: []string{f.String()}})
+	}
+	if len(policies) > 0 {
+		list = append(list, protecting(words, policies)...)
+	}
+	return list[:min(len(list), maxNamed)]
+}
+
+// protecting returns the run of protect for some services.
+func protecting(words directory.Words, group []finding) []advice.Advice {
+	services := storedNames(group)
+	c := command.Protect(words.Names(services)...)
+	if len(group) > maxNamed {
+		c, services = command.Protect().Flag("-A"), nil
+	}
+
+	// The optional steps are only for services that are enforced.
+	var lost parts
+	for _, f := range group {
+		lost |= cmp.Or(f.lost, isolation)
+	}
+	if lost&(isolation|someRule) == 0 && lost&lookups != 0 {
+		c = c.Flag("--lookups")
+	}
+	if lost&(isolation|someRule) == 0 && lost&closedNode != 0 {
+		c = c.Flag("--close-node")
+	}
+	return []advice.Advice{{Command: c.String(), Purpose: advice.Protect, Services: services}}
+}

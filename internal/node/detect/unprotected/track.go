@@ -1,0 +1,194 @@
+package unprotected
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/directory"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
+)
+
+// maxCauses limits the changes that are remembered for one lapse.
+const maxCauses = 8
+
+// lapse is a difference from a record that may need an alert.
+type lapse struct {
+	since  time.Time // when its subject was first seen to run with it; zero while that does not run
+	causes []cause   // oldest first
+}
+
+func (w *Watcher) lapseOf(sub subject) *lapse {
+	if w.lapses[sub] == nil {
+		w.lapses[sub] = &lapse{}
+	}
+	return w.lapses[sub]
+}
+
+// members has the workloads of each subject that policies can tell apart.
+type members map[subject][]*identity.Workload
+
+// running returns the watched subjects that run, in some namespaces or, for nil, in all.
+func (w *Watcher) running(s *state.State, namespaces []string) members {
+	out := members{}
+	for _, x := range s.View.Workloads {
+		_, isInKubernetes := s.View.Nodes[x.Node]
+		isWatched := s.View.IsHere(x) || w.owner == "" && isInKubernetes
+		if !isWatched || !state.Runs(x) || s.Unidentified[x.ID] != nil || namespaces != nil && !slices.Contains(namespaces, x.Namespace) {
+			continue
+		}
+
+		sub := subject{Service: x.Service}
+		isAlike := func(o *identity.Workload) bool { return o.Unready == x.Unready && o.SameLabels(x) }
+		if known := out[sub]; len(known) == 0 || !isAlike(known[len(known)-1]) {
+			out[sub] = append(known, x)
+		}
+		for _, t := range []state.QuarantineTarget{state.WorkloadTarget(x), {Kind: api.QuarantineOfService, Namespace: x.Namespace, Name: x.Service.Name}} {
+			target := subject{identity.Service{Namespace: t.Namespace, Name: t.Name}, t.Kind}
+			if w.records[target].Parts != 0 {
+				out[target] = append(out[target], x)
+			}
+		}
+	}
+	return out
+}
+
+// workloadsOf returns the workloads of a subject, or a stand-in for its next one. It returns nil if there is neither.
+func (m members) workloadsOf(s *state.State, sub subject) []*identity.Workload {
+	if len(m[sub]) > 0 {
+		return m[sub]
+	}
+	if sub.quarantine != "" {
+		return []*identity.Workload{{Namespace: sub.Namespace, Name: sub.Name, Service: sub.Service}}
+	}
+	if standIn := s.View.StandIn(sub.Service); standIn != nil {
+		return []*identity.Workload{standIn}
+	}
+	return nil
+}
+
+// scopeOf returns the project of a service, or else its namespace.
+func scopeOf(s *state.State, sub subject) string {
+	if r := s.View.Remembered(sub.Service); r != nil {
+		return cmp.Or(directory.Project(r.Labels), sub.Namespace)
+	}
+	return sub.Namespace
+}
+
+// follow lowers the records by what a command has taken, and notes any other change that takes something as a cause.
+func (w *Watcher) follow(c change) {
+	running := w.running(c.after, c.namespaces)
+
+	// The stored state of a daemon that has just started may be older than the records, so it must not raise them.
+	if !w.checked.IsZero() {
+		w.observe(c.before, running, c.at)
+		defer w.observe(c.after, running, c.at)
+	}
+
+	for sub, r := range w.records {
+		if r.Parts == 0 || c.namespaces != nil && !slices.Contains(c.namespaces, sub.Namespace) {
+			continue
+		}
+		workloads := running.workloadsOf(c.after, sub)
+		after := protectionOf(c.after, sub, workloads)
+		if r.Parts&^after.active() == 0 {
+			continue
+		}
+
+		// A policy that is removed after its mode is a cause too, because restoring only the mode would not help.
+		before := protectionOf(c.before, sub, workloads)
+		taken := before.written &^ after.written
+		if after.mode < before.mode {
+			taken = r.Parts
+		}
+		if c.declared && r.Parts&taken != 0 {
+			w.accept(sub, r.Parts&^taken)
+		} else if l := w.lapseOf(sub); r.Parts&taken != 0 && len(l.causes) < maxCauses {
+			l.causes = append(l.causes, c.cause)
+		}
+	}
+}
+
+// accept lowers a record.
+func (w *Watcher) accept(sub subject, remaining parts) {
+	r := w.records[sub]
+	r.Parts, r.Since = remaining, w.env.Now()
+	w.put(sub, r)
+}
+
+// observe records the services that are new, and raises the records of those that lack nothing.
+func (w *Watcher) observe(s *state.State, running members, now time.Time) {
+	var fresh []subject
+	allEnforced := map[string]bool{} // has the scopes with known services
+	for sub, workloads := range running {
+		if sub.quarantine != "" {
+			continue
+		}
+		r, known := w.records[sub]
+		active := protectionOf(s, sub, workloads).active()
+		if known && !r.Stray {
+			scope := scopeOf(s, sub)
+			others, exist := allEnforced[scope]
+			allEnforced[scope] = (others || !exist) && active&r.Parts&isolation != 0
+		}
+
+		switch {
+		case !known && active&isolation == 0:
+			fresh = append(fresh, sub)
+		case r.Parts&^active != 0:
+		case s.Modes.Resolve(sub.Service).Source == state.FromResponse: // it will end
+		default:
+			w.raise(sub, describe(s, workloads[0], r, active), now)
+		}
+	}
+
+	for _, sub := range fresh {
+		w.put(sub, record{Since: now, Stray: allEnforced[scopeOf(s, sub)] && !w.isOpenElsewhere(s, sub)})
+	}
+	for _, o := range s.Ordered.List() {
+		if sub := (subject{identity.Service{Namespace: o.Namespace, Name: o.Name}, o.Kind}); o.InNamespace { // only commands end the others
+			r := w.records[sub]
+			r.Parts, r.Until = quarantined, o.Until
+			w.raise(sub, r, now)
+		}
+	}
+}
+
+// isOpenElsewhere reports whether the scope of a service has an unrestricted workload that another host watches. The service
+// may only have moved here.
+func (w *Watcher) isOpenElsewhere(s *state.State, sub subject) bool {
+	return w.owner != "" && slices.ContainsFunc(s.View.In(sub.Namespace), func(x *identity.Workload) bool {
+		other := subject{Service: x.Service}
+		return state.Runs(x) && !s.View.IsHere(x) && scopeOf(s, other) == scopeOf(s, sub) &&
+			protectionOf(s, other, []*identity.Workload{x}).active()&isolation == 0
+	})
+}
+
+// describe returns the record of a service that lacks nothing.
+func describe(s *state.State, w *identity.Workload, r record, active parts) record {
+	r.Parts, r.Policies, r.ModeFrom = active, nil, ""
+	if active != 0 {
+		r.Policies = providers(s.Policies.Set, w)
+		r.ModeFrom = s.Modes.Origin(w.Service).Source
+	}
+	r.Stray = r.Stray && active&isolation == 0
+	return r
+}
+
+// raise stores a record if it differs from the known one, or if that needs renewal.
+func (w *Watcher) raise(sub subject, r record, now time.Time) {
+	old, known := w.records[sub]
+	if !r.Stray {
+		delete(w.lapses, sub)
+	}
+	isSame := r.Parts == old.Parts && r.ModeFrom == old.ModeFrom && r.Stray == old.Stray && r.Until.Equal(old.Until) &&
+		slices.Equal(r.Policies, old.Policies)
+	if !known || !isSame {
+		r.Since = now
+	} else if now.Before(old.Written.Add(renewEvery)) {
+		return
+	}
+	w.put(sub, r)
+}

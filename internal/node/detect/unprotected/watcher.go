@@ -1,0 +1,260 @@
+// Package unprotected reports protection that has ended without a command of Bulkhead. It compares each service with its
+// last known protection, so it does not need to know the cause.
+//
+// The comparison uses the state that every node has, and asks no other node. In Kubernetes one node watches all services,
+// and the ledger passes its records to the next one. Hosts may have different files, so each watches its own workloads.
+// Rules that differ from that state have their own alerts.
+//
+//   - record.go has the last known protection, and track.go follows the changes of the state;
+//   - journal.go recognizes the commands of the kubectl plugin, which reach a daemon like the writes of any other tool;
+//   - findings.go decides which differences are reported, episodes.go groups them into alerts, and text.go words those.
+package unprotected
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/alert"
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/aligned"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/history"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/desired"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/env"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/ledger"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/routine"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/store"
+)
+
+const (
+	checkEvery = 5 * time.Second
+	// recheckEvery replaces it while nothing changes and nothing is lacking.
+	recheckEvery = time.Hour
+	// maxQueued limits the changes that wait. Beyond it, they are joined with the last one.
+	maxQueued = 64
+)
+
+// Watcher is the component.
+type Watcher struct {
+	env     env.Env
+	desired *desired.State
+	hooks   Hooks
+	private *ledger.Ledger // stores the table on a node without a cluster; otherwise nil
+	table   *ledger.Table[record]
+
+	mu     sync.Mutex
+	queue  []change
+	queued chan struct{} // size 1
+
+	// The remaining fields belong to Check.
+	owner   string // the node whose workloads it watches; empty for all
+	records map[subject]record
+	version uint64       // of the table, when records was equal to it
+	checked time.Time    // the last comparison with a current state; zero if there was none since it began to watch
+	settled *state.State // the last state in which nothing was lacking
+	lapses  map[subject]*lapse
+	sent    map[string]string // the reason of each open alert that this daemon has sent, by episode
+}
+
+// Hooks are the calls into the components that have the alerts and the Kubernetes API.
+type Hooks struct {
+	// Alerts returns the retained alerts of all nodes that have a kind.
+	Alerts func(alert.Kind) []alert.Alert
+	// CloseAlert acknowledges an alert.
+	CloseAlert func(id string)
+	// Synced reports whether the objects of the Kubernetes API are current. It is called only if there is one, as is Journal.
+	Synced func() bool
+	// Journal returns the plugin's entries in a namespace.
+	Journal func(ctx context.Context, namespace string) ([]history.Entry, error)
+}
+
+// change is one step of the desired state.
+type change struct {
+	before, after *state.State
+	namespaces    []string // that it concerns; nil for all
+	declared      bool     // by a command
+	cause
+}
+
+// cause describes a change that no command is known to have made.
+type cause struct {
+	at     time.Time
+	number uint64 // with which it can be undone, or 0
+	who    string
+}
+
+// New creates the Watcher. Call Connect before using it.
+func New(e env.Env, desired *desired.State) *Watcher {
+	w := &Watcher{env: e, desired: desired, queued: make(chan struct{}, 1), lapses: map[subject]*lapse{}, sent: map[string]string{}}
+	shared := e.Ledger
+	if shared == nil {
+		w.private = ledger.New(e.Store, e.Hub, e.Log, e.Now)
+		shared = w.private
+	}
+	w.table = ledger.Register(shared, "protection", recordRules)
+	return w
+}
+
+// Connect sets the hooks.
+func (w *Watcher) Connect(hooks Hooks) { w.hooks = hooks }
+
+// Restore loads the records of a node without a cluster.
+func (w *Watcher) Restore() { w.private.Restore() }
+
+// PlanApplied follows a change of policies or modes. All but those of files and of Kubernetes come from a command.
+func (w *Watcher) PlanApplied(p *desired.Plan) {
+	switch p.Cause {
+	case store.SourceKubernetes: // see Mirrored
+	case desired.CauseFiles:
+		w.enqueue(changeOf(p), cause{who: "a change in " + w.env.Config.PolicyDir})
+	default:
+		c := changeOf(p)
+		c.declared = true
+		w.enqueue(c, cause{})
+	}
+}
+
+// Mirrored follows a change in the Kubernetes API.
+func (w *Watcher) Mirrored(p *desired.Plan, recorded api.RecordedChange) {
+	c := changeOf(p)
+	c.namespaces = slices.Clone(p.Relabeled)
+	for _, x := range p.Diff {
+		c.namespaces = append(c.namespaces, x.Namespace)
+	}
+	if slices.Contains(c.namespaces, "") {
+		c.namespaces = nil
+	}
+	if recorded.Late { // it cannot be undone
+		recorded.Number = 0
+	}
+	w.enqueue(c, cause{number: recorded.Number, who: recorded.Who})
+}
+
+// Quarantined follows a change of quarantines. Only a command and an expiry have an author.
+func (w *Watcher) Quarantined(who string, before, after *state.State) {
+	if before.Ordered != after.Ordered {
+		view := w.env.Index.View()
+		w.enqueue(change{before: before.At(view), after: after.At(view), declared: who != ""}, cause{})
+	}
+}
+
+func changeOf(p *desired.Plan) change {
+	return change{before: p.Base().With(p.Before, p.ModesBefore), after: p.Base().With(p.After, p.Modes)}
+}
+
+// enqueue does no work, because an urgent change must not wait for it.
+func (w *Watcher) enqueue(c change, why cause) {
+	c.cause, c.at = why, w.env.Now()
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if last := len(w.queue) - 1; last+1 == maxQueued {
+		c.before, c.namespaces, c.number = w.queue[last].before, nil, 0
+		c.declared = c.declared || w.queue[last].declared
+		w.queue = w.queue[:last]
+	}
+	w.queue = append(w.queue, c)
+	routine.Wake(w.queued)
+}
+
+// Run follows each change at once, so that a crash is unlikely to lose a command, and checks until ctx ends.
+func (w *Watcher) Run(ctx context.Context) error {
+	storeCtx, stopStoring := context.WithCancel(context.WithoutCancel(ctx))
+	var storing sync.WaitGroup
+	storing.Go(func() { w.private.Run(storeCtx) })
+	defer storing.Wait()
+	defer stopStoring()
+
+	w.Check(ctx)
+	for next := aligned.Tick(checkEvery); ; {
+		select {
+		case <-w.queued:
+			w.followQueue()
+		case <-next:
+			w.Check(ctx)
+			next = aligned.Tick(checkEvery)
+		case <-ctx.Done():
+			w.followQueue()
+			return nil
+		}
+	}
+}
+
+// Check compares the current state with the records once, and raises and closes alerts.
+func (w *Watcher) Check(ctx context.Context) {
+	s, watches := w.followQueue()
+	isCurrent := w.env.Config.Kubernetes == nil || w.hooks.Synced() && !s.View.Partial
+	isUnchanged := s == w.settled && w.env.Now().Before(w.checked.Add(recheckEvery))
+	if !watches || !isCurrent || s.Emergency() || isUnchanged { // the switch has its own alert
+		return
+	}
+
+	w.checked = w.env.Now()
+	running := w.running(s, nil)
+	w.observe(s, running, w.env.Now())
+	listed := w.hooks.Alerts(alert.Unprotected)
+	w.acceptAcknowledged(s, running, listed)
+	found, waiting := w.findings(ctx, s, running)
+	isOpen := w.report(s, found, listed)
+	if w.settled = nil; !waiting && !isOpen {
+		w.settled = s
+	}
+}
+
+// followQueue applies the waiting changes to the records. It returns a state that includes no other change, and whether this
+// node watches any workloads.
+func (w *Watcher) followQueue() (s *state.State, watches bool) {
+	s = w.desired.Snapshot()
+	w.mu.Lock()
+	queue := w.queue
+	w.queue = nil
+	w.mu.Unlock()
+
+	if !w.load(s) {
+		return s, false
+	}
+	for _, c := range queue {
+		w.follow(c)
+	}
+
+	// The snapshot may precede the queue, whose commands it would then seem to revert.
+	if len(queue) > 0 {
+		return w.followQueue()
+	}
+	return s, true
+}
+
+// load decides which workloads this node watches, and reads their records unless it has them.
+func (w *Watcher) load(s *state.State) (watches bool) {
+	cfg := w.env.Config
+	owner := cfg.Node
+	if cfg.Kubernetes != nil && cfg.Cluster != nil {
+		owner = ""
+		alive, _ := w.env.Hub.Nodes()
+		precedes := func(node string) bool {
+			_, isInKubernetes := s.View.Nodes[node]
+			return isInKubernetes && node < cfg.Node
+		}
+		if slices.ContainsFunc(alive, precedes) {
+			w.records, w.checked = nil, time.Time{}
+			clear(w.lapses)
+			clear(w.sent)
+			return false
+		}
+	}
+
+	begins := w.records == nil
+	if version := w.table.Version(); begins || version != w.version {
+		w.owner, w.version, w.settled = owner, version, nil
+		w.records = recordsOf(w.table.All(), owner)
+	}
+	if begins { // a job that has run before is no new service
+		for _, past := range s.View.Past(w.env.Now()) {
+			if _, known := w.records[subject{Service: past.Service}]; !known {
+				w.put(subject{Service: past.Service}, record{Since: w.env.Now()})
+			}
+		}
+	}
+	return true
+}

@@ -1,0 +1,413 @@
+package unprotected_test
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/alert"
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/history"
+	"github.com/bulkhead-firewall/bulkhead/internal/node"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/detect/unprotected"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/desired"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/nodetest"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/config"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/env"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/fanout"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/ledger"
+)
+
+// rig is a Watcher with a clock, a list of alerts and a journal that the test controls.
+type rig struct {
+	t *testing.T
+	*node.Node
+	cfg     config.Config
+	watcher *unprotected.Watcher
+	now     time.Time
+	alerts  []alert.Alert
+	journal []history.Entry
+	others  []string       // the other members of the cluster
+	ledger  *ledger.Ledger // nil without a cluster
+}
+
+func (r *rig) Peers() (alive, down []string)                               { return r.others, nil }
+func (r *rig) Ask(context.Context, string, string, []byte) ([]byte, error) { return nil, nil }
+
+func (r *rig) Send(a alert.Alert) {
+	a.ID = a.Details.Episode
+	for i := range r.alerts {
+		if r.alerts[i].ID == a.ID {
+			r.alerts[i] = a
+			return
+		}
+	}
+	r.alerts = append(r.alerts, a)
+}
+
+func (r *rig) ack(id string) {
+	for _, a := range r.alerts {
+		if a.ID == id {
+			a.Details.Acked = r.now
+		}
+	}
+}
+
+func newRig(t *testing.T, edits ...func(*rig)) *rig {
+	dir := t.TempDir()
+	r := &rig{t: t, now: time.Now(), cfg: config.Config{Node: "b", PolicyDir: filepath.Join(dir, "policies")}}
+	r.Node = nodetest.Open(t, dir, func() time.Time { return r.now })
+	for _, edit := range edits {
+		edit(r)
+	}
+	r.Desired.Subscribe(func(p *desired.Plan) { r.watcher.PlanApplied(p) })
+	r.start()
+	return r
+}
+
+func inKubernetes(r *rig) { r.cfg.Kubernetes = &config.Kubernetes{} }
+
+// start creates a Watcher from the store.
+func (r *rig) start() {
+	hub := fanout.New(r.cfg.Node, nil)
+	hub.Connect(r)
+	e := env.Env{Config: &r.cfg, Log: slog.New(slog.DiscardHandler), Now: func() time.Time { return r.now }, Store: r.Store, Index: r.Index, Alerts: r, Hub: hub}
+	if r.cfg.Cluster != nil {
+		r.ledger = ledger.New(r.Store, hub, e.Log, e.Now)
+		e.Ledger = r.ledger
+	}
+	r.watcher = unprotected.New(e, r.Desired)
+	r.watcher.Connect(unprotected.Hooks{
+		Alerts: func(alert.Kind) []alert.Alert { return r.alerts }, CloseAlert: r.ack, Synced: func() bool { return true },
+		Journal: func(context.Context, string) ([]history.Entry, error) { return r.journal, nil },
+	})
+	r.watcher.Restore()
+}
+
+// stop lets the Watcher store its records.
+func (r *rig) stop() {
+	ctx, cancel := context.WithCancel(r.t.Context())
+	cancel()
+	r.check(r.watcher.Run(ctx))
+}
+
+func (r *rig) check(err error) {
+	r.t.Helper()
+	if err != nil {
+		r.t.Fatal(err)
+	}
+}
+
+// pass lets time pass, with a check every five seconds.
+func (r *rig) pass(d time.Duration) {
+	for end := r.now.Add(d); r.now.Before(end); r.now = r.now.Add(5 * time.Second) {
+		r.watcher.Check(r.t.Context())
+	}
+}
+
+// expect waits for a minute, and requires one open alert that has some texts, or none if there are no texts.
+func (r *rig) expect(texts ...string) (open alert.Alert) {
+	r.t.Helper()
+	r.pass(time.Minute)
+	var got []string
+	for _, a := range r.alerts {
+		if a.Details.Acked.IsZero() {
+			got, open = append(got, fmt.Sprint(a.Severity, ": ", a.Reason, "; ", a.Advice)), a
+		}
+	}
+	if len(got) != min(len(texts), 1) {
+		r.t.Fatalf("got the open alerts %q, want %q", got, texts)
+	}
+	for _, text := range texts {
+		if !strings.Contains(got[0], text) {
+			r.t.Fatalf("got %q, want %q in it", got[0], text)
+		}
+	}
+	return open
+}
+
+// run starts workloads, named project/service: pods in Kubernetes, and otherwise containers of Compose.
+func (r *rig) run(names string) {
+	for name := range strings.FieldsSeq(names) {
+		project, service, _ := strings.Cut(name, "/")
+		r.now = r.now.Add(time.Second)
+		w := identity.Workload{
+			ID: name, Namespace: "default", Name: project + "-" + service + "-1", Local: true, Source: identity.SourceCNI, Since: r.now,
+			Labels:  identity.Labels{"com.docker.compose.project": project, "com.docker.compose.service": service},
+			Service: identity.Service{Namespace: "default", Name: project + "-" + service},
+			Addrs:   []netip.Addr{netip.AddrFrom4([4]byte{10, 0, byte(r.now.Unix() >> 8), byte(r.now.Unix())})},
+		}
+		if r.cfg.Kubernetes != nil {
+			w.Namespace, w.Labels, w.Service = project, identity.Labels{"app": service}, identity.Service{Namespace: project, Name: service}
+		}
+		r.Index.Upsert(w)
+	}
+}
+
+func (r *rig) end(names string) {
+	for id := range strings.FieldsSeq(names) {
+		r.Index.Withdraw(id, identity.SourceCNI)
+	}
+}
+
+func (r *rig) apply(request api.ApplyRequest) {
+	r.t.Helper()
+	_, _, err := r.Desired.Apply(r.t.Context(), request, func(*desired.Plan) error { return nil })
+	r.check(err)
+}
+
+// write replaces the only file of policyDir, or removes it if there is no text.
+func (r *rig) write(text string) {
+	r.t.Helper()
+	r.check(os.RemoveAll(r.cfg.PolicyDir))
+	r.check(os.MkdirAll(r.cfg.PolicyDir, 0o700))
+	if text != "" {
+		r.check(os.WriteFile(filepath.Join(r.cfg.PolicyDir, "shop.yaml"), []byte(text), 0o600))
+	}
+	r.check(r.Desired.LoadPolicyDir())
+}
+
+// label sets the modes of a Namespace, as the change 1900000000 of flux.
+func (r *rig) label(namespace string, modes map[string]string) {
+	r.t.Helper()
+	p, err := r.Desired.Mirror(func(p *desired.Plan) { r.check(p.SetLabels(namespace, modes, r.Desired.PlanOptions())) })
+	r.check(err)
+	r.watcher.Mirrored(p, api.RecordedChange{Number: 1900000000, Who: "flux"})
+}
+
+const (
+	shopPolicy = `{apiVersion: bulkhead.dev/v1alpha1, kind: Policy,
+  metadata: {name: shop, namespace: default, annotations: {bulkhead.dev/workload-mode: enforce}},
+  spec: {podSelector: {matchLabels: {com.docker.compose.project: shop}}, policyTypes: [Ingress]}}`
+	closeAll = `{apiVersion: bulkhead.dev/v1alpha1, kind: GlobalPolicy, metadata: {name: all},
+  spec: {namespaceSelector: {}, podSelector: {}, policyTypes: [Ingress]}}`
+)
+
+var enforce = map[string]string{"": "enforce"}
+
+func newShop(t *testing.T) *rig {
+	r := newRig(t)
+	r.run("shop/db shop/web")
+	r.write(shopPolicy)
+	r.expect()
+	return r
+}
+
+func newCluster(t *testing.T, edits ...func(*rig)) *rig {
+	r := newRig(t, append(edits, inKubernetes)...)
+	r.run("shop/db shop/web ops/api")
+	r.apply(api.ApplyRequest{Files: []api.File{{Name: "all.yaml", Data: closeAll}}})
+	r.label("shop", enforce)
+	r.label("ops", enforce)
+	r.expect()
+	return r
+}
+
+func TestLossEndsOrIsAccepted(t *testing.T) {
+	r := newShop(t)
+	r.write("")
+	first := r.expect("high", "shop/db, shop/web lost mode enforce (now learn) and the isolation of ingress", "Policy default/shop")
+	r.write(shopPolicy)
+	r.expect()
+
+	r.write("")
+	second := r.expect("high")
+	if r.ack(second.ID); second.ID == first.ID {
+		t.Errorf("both losses have the ID %s", first.ID)
+	}
+	r.expect()
+	r.alerts = nil // the list does not keep it forever
+	r.end("shop/db")
+	r.run("shop/db")
+	r.expect()
+}
+
+func TestHarmlessEvents(t *testing.T) {
+	for name, happen := range map[string]func(*rig){
+		"a rollout":  func(r *rig) { r.end("shop/db"); r.pass(time.Minute); r.run("shop/db") },
+		"a restart":  func(r *rig) { r.stop(); r.start() },
+		"a deletion": func(r *rig) { r.write(""); r.pass(10 * time.Second); r.end("shop/db shop/web") },
+		"a rename": func(r *rig) {
+			r.write("")
+			r.pass(10 * time.Second)
+			r.write(strings.Replace(shopPolicy, "name: shop", "name: all", 1))
+		},
+		"a command": func(r *rig) { r.apply(api.ApplyRequest{Mode: "alert", Services: []string{"default/shop-db"}}) },
+		"the switch": func(r *rig) {
+			r.apply(api.ApplyRequest{Mode: "learn", Services: []string{"*"}})
+			r.pass(time.Minute)
+			r.apply(api.ApplyRequest{Do: api.DoLift})
+		},
+		"a command for a stopped service": func(r *rig) {
+			r.end("shop/db")
+			r.apply(api.ApplyRequest{Mode: "alert", Services: []string{"default/shop-db"}})
+			r.pass(time.Minute)
+			r.run("shop/db")
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newShop(t)
+			happen(r)
+			if r.expect(); len(r.alerts) > 0 {
+				t.Errorf("got %+v, want no alert at any time", r.alerts)
+			}
+		})
+	}
+}
+
+func TestLossDuringRestart(t *testing.T) {
+	r := newShop(t)
+	r.stop()
+	r.write("")
+	r.start()
+	r.expect("high", "bulkhead protect shop/db shop/web")
+}
+
+func TestOneCauseHasOneAlert(t *testing.T) {
+	r := newCluster(t)
+	r.end("shop/web")
+	r.label("shop", nil)
+	r.label("ops", nil)
+	a := r.expect("ops/api, shop/db lost mode enforce", "done by flux")
+	if list := a.Details.Advice; len(list) != 1 || list[0].Change != 1900000000 {
+		t.Errorf("got %+v, want the undo of the change", list)
+	}
+	r.run("shop/web")
+	r.expect("ops/api, shop/db, shop/web lost")
+}
+
+func TestPluginDeclaresLoss(t *testing.T) {
+	for _, tt := range []struct {
+		name string
+		edit api.ModeLabel
+		age  time.Duration
+		want []string
+	}{
+		{name: "the label", edit: api.ModeLabel{Namespace: "shop"}},
+		{name: "an earlier command", edit: api.ModeLabel{Namespace: "shop"}, age: time.Hour, want: []string{"shop/db, shop/web lost"}},
+		{name: "a redundant annotation", edit: api.ModeLabel{Namespace: "shop", Service: "db"}, want: []string{"shop/db, shop/web lost"}},
+		{name: "one service", edit: api.ModeLabel{Namespace: "shop", Service: "db", Mode: "alert"}, want: []string{"high: shop/web lost"}},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			r := newCluster(t)
+			r.label("shop", nil)
+			r.journal = []history.Entry{{Time: r.now.Add(-tt.age), Modes: []api.ModeEdit{{ModeLabel: tt.edit, Before: "enforce"}}}}
+			r.expect(tt.want...)
+		})
+	}
+}
+
+func TestPluginDeclaresDeletion(t *testing.T) {
+	r := newCluster(t)
+	r.check(r.Desired.Update(t.Context(), desired.CauseFiles, func(p *desired.Plan) error {
+		for ref := range p.Wanted {
+			delete(p.Wanted, ref)
+		}
+		return nil
+	}))
+	r.expect("ops/api, shop/db, shop/web lost the isolation of ingress", "GlobalPolicy all", r.cfg.PolicyDir)
+
+	// The plugin may write its entry late.
+	deletion := api.PolicyText{PolicyName: api.PolicyName{Kind: "GlobalPolicy", Name: "all"}, Before: closeAll}
+	r.journal = []history.Entry{{Time: r.now, Policies: []api.PolicyText{deletion}}}
+	r.expect()
+}
+
+func TestNextNodeTakesOver(t *testing.T) {
+	r := newCluster(t, func(r *rig) { r.cfg.Cluster = &config.Cluster{} })
+	r.Index.SetNodes(map[string]identity.NodeInfo{"b": {}, "c": {}})
+	first := r.ledger
+	r.cfg.Node, r.others = "c", []string{"b"}
+	r.start()
+	for news, _ := first.TakeNews(); news != nil; news, _ = first.TakeNews() {
+		r.ledger.Hear(news)
+	}
+
+	r.label("shop", nil)
+	r.expect() // b would report it
+	r.others = nil
+	r.expect("shop/db, shop/web lost mode enforce", "bulkhead mode shop/db enforce && bulkhead mode shop/web enforce")
+}
+
+func TestVanishedQuarantine(t *testing.T) {
+	const order = `[{"kind": "service", "name": "db", "who": "alice"%s}]`
+	r := newCluster(t)
+	annotate := func(text, who string) {
+		before := r.Desired.Snapshot()
+		r.Desired.SetNamespaceQuarantines("shop", text)
+		r.watcher.Quarantined(who, before, r.Desired.Snapshot())
+	}
+	annotate(fmt.Sprintf(order, ""), "alice")
+	annotate("", "")
+	r.expect("high", "shop/db lost its quarantine", "bulkhead quarantine shop/db")
+	annotate(fmt.Sprintf(order, ""), "alice")
+	r.expect()
+	annotate(fmt.Sprintf(order, `, "lift": true`), "alice")
+	r.expect()
+}
+
+func TestNewServices(t *testing.T) {
+	r := newRig(t)
+	r.run("shop/db blog/db blog/web")
+	r.write(strings.Replace(shopPolicy, "com.docker.compose.project: shop", "com.docker.compose.service: db", 1))
+	r.expect()
+
+	r.run("blog/cache shop/cache") // blog/web is not enforced
+	r.expect("medium", "the new shop/cache;", "bulkhead protect shop/cache")
+	r.run("shop/queue")
+	r.expect("the new shop/cache, shop/queue;")
+	r.apply(api.ApplyRequest{Mode: "alert", Services: []string{"default/shop-cache"}})
+	r.ack(r.expect("the new shop/queue;").ID)
+	r.expect()
+	r.run("shop/mail") // shop/queue is not enforced
+	r.expect()
+}
+
+func TestServiceOfAnotherHostIsNotNew(t *testing.T) {
+	r := newRig(t)
+	r.run("shop/db")
+	r.write(strings.Replace(shopPolicy, "com.docker.compose.project: shop", "com.docker.compose.service: db", 1))
+	r.expect()
+
+	r.run("shop/web")
+	remote := *r.Index.View().Workload("shop/web")
+	remote.ID, remote.Name, remote.Node, remote.Local, remote.Source, remote.Addrs = "remote", "shop-web-2", "c", false, identity.SourceGossip, nil
+	r.Index.Upsert(remote)
+	r.expect()
+}
+
+func TestRenames(t *testing.T) {
+	for _, tt := range []struct{ name, before, stop, start, decided, want string }{
+		{name: "project", stop: "shop/db shop/web", start: "store/db store/web", want: "--map shop=store"},
+		{name: "service", stop: "shop/db", start: "shop/sql", want: "--map shop/db=shop/sql"},
+		{name: "a second environment", start: "store/db store/web"},
+		{name: "an older project", before: "store/db store/web", stop: "shop/db shop/web"},
+		{name: "another application", stop: "shop/db shop/web", start: "blog/db blog/app"},
+		{name: "a decision", stop: "shop/db", start: "shop/sql", decided: "default/shop-sql"},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			r := newRig(t)
+			r.run(tt.before + " shop/db shop/web")
+			closed := strings.Replace(shopPolicy, ", annotations: {bulkhead.dev/workload-mode: enforce}", "", 1)
+			r.apply(api.ApplyRequest{Mode: "enforce", Files: []api.File{{Name: "shop.yaml", Data: closed}}})
+			r.expect()
+			r.end(tt.stop)
+			r.run(tt.start)
+			if tt.decided != "" {
+				r.apply(api.ApplyRequest{Mode: "learn", Services: []string{tt.decided}})
+			}
+
+			if tt.want != "" {
+				r.ack(r.expect("high", tt.want).ID)
+			}
+			r.expect()
+		})
+	}
+}

@@ -1,0 +1,22 @@
+package kubesync
+
+import (
+	"context"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	changes "github.com/bulkhead-firewall/bulkhead/internal/model/history"
+)
+
+// Journal returns the entries that the kubectl plugin has written in a namespace, newest first.
+func (k *API) Journal(ctx context.Context, namespace string) ([]changes.Entry, error) {
+	var journal struct {
+		BinaryData map[string][]byte `json:"binaryData"`
+	}
+	switch err := k.Client().Get(ctx, "/api/v1/namespaces/"+namespace+"/configmaps/"+changes.JournalName, &journal); {
+	case api.HasCode(err, api.NotFound):
+		return nil, nil
+	case err != nil:
+		return nil, err
+	}
+	return changes.DecodeJournal(journal.BinaryData)
+}

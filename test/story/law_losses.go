@@ -1,0 +1,96 @@
+package story
+
+import (
+	"encoding/json"
+	"maps"
+	"net/http"
+	"slices"
+	"strings"
+)
+
+func init() {
+	// Another tool removes a part of a project's protection in Kubernetes, and the user follows the alert.
+	actions["lose"] = &action{name: "lose", args: "PROJECT label|annotation|policy|namespace", take: (*player).lose}
+}
+
+// A lossAlert is an open alert of the kind unprotected.
+type lossAlert struct {
+	Reason  string
+	Details struct {
+		Acked  string
+		Advice []struct{ Command string }
+	}
+}
+
+func (h *host) lossAlerts() (open []lossAlert) {
+	for _, a := range h.alerts() {
+		var loss lossAlert
+		if must(json.Unmarshal([]byte(a.text), &loss)); a.Kind == "unprotected" && loss.Details.Acked == "" {
+			open = append(open, loss)
+		}
+	}
+	return open
+}
+
+// lose is law 16. The removal and its repair are one turn, so the other laws require that the matrix is restored.
+func (p *player) lose(args []string) {
+	c, isCluster := p.engine.(*cluster)
+	if !isCluster || p.team || p.folder || p.partitioned || len(p.terminal.lossAlerts()) > 0 {
+		return
+	}
+
+	var opened []call
+	var alerts []lossAlert
+	var remedies []*command
+	t := p.turn("lose", func(t *turn) {
+		t.rewrites = true
+		c.removeProtection(args[0], args[1])
+		p.settle()
+		during := p.observe(t.before)
+		opened = filter(t.before.changed(during), func(x call) bool { return t.before.verdicts[x].passes == no && during.verdicts[x].passes == yes })
+		if len(opened) == 0 {
+			return
+		}
+
+		poll(patience, func() bool { alerts = p.terminal.lossAlerts(); return len(alerts) > 0 })
+		for _, a := range alerts {
+			for _, x := range a.Details.Advice {
+				remedies = append(remedies, p.executeNoted(append(argumentsOf(x.Command), "--yes")...))
+			}
+		}
+	})
+	p.past[len(p.past)-1].diverged = true // neither matrix of the turn has the verdicts during the loss
+	if len(opened) == 0 {
+		return
+	}
+
+	p.checkLaw(16, func(k *checker) {
+		k.require(t, "one-alert", len(alerts) == 1, "%v pass now; got the alerts %+v, want one", opened, alerts)
+		for _, c := range remedies {
+			k.require(t, "remedy-runs", c.code == 0, "got %s", c.outcome())
+		}
+		k.require(t, "remedy-restores", t.before.same(t.after), "%v differ after the advice of %q", t.before.changed(t.after), alerts[0].Reason)
+		k.require(t, "alert-ends", poll(patience, func() bool { return len(p.terminal.lossAlerts()) == 0 }), "%q is still open", alerts[0].Reason)
+	})
+}
+
+// removeProtection removes one kind of setting from a namespace. The server has no controller that could delete the
+// namespace itself, so that is imitated by removing all three.
+func (c *cluster) removeProtection(project, what string) {
+	removes := func(kind string) bool { return what == kind || what == "namespace" }
+	for _, kind := range policyTypes {
+		for _, o := range c.api.list(kind[0], kind[1]) {
+			if removes("policy") && metadataOf(o)["namespace"] == project {
+				c.api.remove(o)
+			}
+		}
+	}
+
+	all := c.api.list("v1", "Namespace")
+	o := all[slices.IndexFunc(all, func(o object) bool { return metadataOf(o)["name"] == project })]
+	for _, kind := range filter([]string{"label", "annotation"}, removes) {
+		values, _ := metadataOf(o)[kind+"s"].(object)
+		maps.DeleteFunc(values, func(key string, _ any) bool { return strings.Contains(key, "bulkhead.dev/") })
+	}
+	must(c.api.do(http.MethodPut, pathOf(o), o, nil))
+}

@@ -1,0 +1,15 @@
+# Each removal raises one alert, whose command restores the matrix.
+platform kubernetes
+deploy shop/web tier=front
+deploy shop/db tier=data
+calls shop/web shop/db 5432
+traffic
+finish shop keep
+lose shop annotation
+lose shop policy
+lose shop namespace
+bulkhead mode enforce -n shop --yes
+bulkhead mode shop/web default --yes
+bulkhead mode shop/db default --yes
+lose shop label
+traffic
