@@ -105,7 +105,7 @@ func printService(v cli.View, s api.ServiceExposure, named *namedExposure) {
 	}
 	for _, p := range named.Unused {
 		label := "Allowed, but never used: "
-		if p.Reason == exposure.HeldReason {
+		if p.Held {
 			label = "Allowed, but held for review: "
 		}
 		v.Item(label, "%s", permissionText(v, &p))

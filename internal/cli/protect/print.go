@@ -73,7 +73,7 @@ func printTotals(v cli.View, s Summary) {
 		v.Prose("%s.", totals)
 	}
 	if len(s.Excess) > 0 {
-		v.Prose("The policies of %s allow calls that were never made.", services(s.Excess))
+		v.Prose("The policies of %s allow more than the learned calls.", services(s.Excess))
 	}
 
 	var rows [][]string

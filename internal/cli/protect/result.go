@@ -105,7 +105,7 @@ type Summary struct {
 
 	Enforced int            `json:"enforced"`
 	Waiting  int            `json:"waiting"`
-	Excess   []string       `json:"excess,omitempty"` // the enforced services whose policies allow calls that were never made
+	Excess   []string       `json:"excess,omitempty"` // the enforced services whose policies allow more than the learned calls
 	States   []ServiceState `json:"states,omitempty"`
 	Reach    string         `json:"reach,omitempty"` // which services can call which
 

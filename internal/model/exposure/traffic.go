@@ -121,8 +121,8 @@ func (t *traffic) add(u use, peers []identity.Peer) {
 // hostNames returns the names of a peer that is not a pod, the best first.
 func (u use) hostNames() []string { return append(slices.Clip(u.names), u.peer.Addr.String()) }
 
-// HeldReason is the reason of a permission that is excess although it was used, because its calls await a decision.
-const HeldReason = "held for review"
+// awaitsDecision explains a permission that is excess although it was used.
+var awaitsDecision = explanation{api.ClassExcess, "held for review"}
 
 // explanation returns the class of the permission that a use needs.
 func (u use) explanation() explanation {
@@ -130,7 +130,7 @@ func (u use) explanation() explanation {
 	case e.Refused():
 		return explanation{api.ClassExcess, "denied in review"}
 	case e.Waits():
-		return explanation{api.ClassExcess, HeldReason}
+		return awaitsDecision
 	case e.Passed() > 0:
 		return explanation{class: api.ClassUsed}
 	case u.declared:
