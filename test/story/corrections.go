@@ -71,6 +71,16 @@ var corrections = []*correction{
 		result: "In Kubernetes, the field manager of every mode is `bulkhead` instead of `kubectl-bulkhead`, so Flux keeps it.",
 	},
 	{
+		since: "v0.9.0", commands: "`protect`",
+		result: "A ready service no longer waits for a client in mode `alert` whose narrower rules the same run begins to try, so it can be enforced one run earlier.",
+		leaves: otherVerdicts,
+		explains: func(d difference) bool {
+			tries := d.in("protect") && len(d.previous.servicesOf("try-narrow")) > 0
+			waited := tries && strings.Contains(d.previous.stdout, "would break")
+			return waited && hasMore(d.current.servicesOf("enforce"), d.previous.servicesOf("enforce"))
+		},
+	},
+	{
 		since: "v0.9.0", commands: "`protect --close-node`",
 		result: "The time for which a service with probes waits excludes the time in which its daemon was down.",
 	},
@@ -169,13 +179,14 @@ var corrections = []*correction{
 		explains: func(d difference) bool { return d.in("allow", "deny") && d.exits(0, exitNotYet) },
 	},
 	{
-		since: "v0.8.0", commands: "`allow` of an alert, `protect`",
-		result: "A rule for a client without a policy goes into `CLIENT-allowed` instead of `CLIENT-to-SERVER`.",
+		since: "v0.8.0", commands: "`allow`, `protect`",
+		result: "A rule for a client without a policy goes into `CLIENT-allowed` instead of `CLIENT-to-SERVER`, and one for such a server into `SERVER-allowed` instead of `SERVER-from-CLIENT`.",
 		leaves: otherPolicies,
 		explains: func(d difference) bool {
 			want, got := d.texts()
-			client, _, isPair := strings.Cut(want, "-to-")
-			return d.in("allow", "alerts allow", "protect") && strings.HasSuffix(d.subject, ".name") && isPair && got == client+"-allowed"
+			owner, isJoined := strings.CutSuffix(got, "-allowed")
+			wasPair := strings.HasPrefix(want, owner+"-to-") || strings.HasPrefix(want, owner+"-from-")
+			return d.in("allow", "alerts allow", "protect") && strings.HasSuffix(d.subject, ".name") && isJoined && wasPair
 		},
 	},
 	{
@@ -221,6 +232,24 @@ var corrections = []*correction{
 		explains: func(d difference) bool { return d.added(".steps[].rules")["reason"] == "api-server-agent" },
 	},
 	{
+		since: "v0.8.0", commands: "`protect`",
+		result: "The steps of one confirmation are one change, so later changes have lower numbers.",
+		explains: func(d difference) bool {
+			want, _ := d.want.(float64)
+			got, _ := d.got.(float64)
+			isNumber := strings.HasSuffix(d.subject, ".change") || strings.HasSuffix(d.subject, ".generation")
+			return isNumber && got > 0 && got < want
+		},
+	},
+	{
+		since: "v0.8.0", commands: "`protect --out`",
+		result: "The answer `narrow` isolates the open directions of a service, even while its wide policy is outside the folder and waits.",
+		leaves: otherVerdicts,
+		explains: func(d difference) bool {
+			return d.in("protect") && d.previous.has("--out") && len(d.previous.Steps) == 0 && d.added(".steps")["action"] == "narrow"
+		},
+	},
+	{
 		since: "v0.8.0", commands: "`protect --trial`",
 		result: "Any client may call a new service during its trial, if that service has no policy of its own.",
 		leaves: otherVerdicts,
@@ -254,6 +283,13 @@ var corrections = []*correction{
 		isEndedBy: func(corrected, next outcome) bool {
 			project := corrected.commands[0].project()
 			return slices.ContainsFunc(next.commands, func(c typedCommand) bool { return c.setsNamespace("default") && c.project() == project })
+		},
+	},
+	{
+		since: "v0.8.0", commands: "`mode -n`",
+		result: "It therefore has no `warnings` about such services.",
+		explains: func(d difference) bool {
+			return d.previous.setsNamespace("alert", "learn") && d.subject == ".warnings" && strings.Contains(d.previous.stdout, "has its own mode")
 		},
 	},
 	{

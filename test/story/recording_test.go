@@ -98,7 +98,7 @@ func (r *recording) playable() (s story, refused []string) {
 	s.steps = nil
 	for _, o := range r.outcomes[:min(len(r.outcomes), len(r.story.steps))] {
 		isUnknown := slices.ContainsFunc(o.commands, func(c typedCommand) bool { return c.code == exitUsage })
-		if isUnknown || o.isIdle && len(o.commands) > 0 {
+		if isUnknown || o.isIdle {
 			refused = append(refused, o.step)
 		} else {
 			s.steps = append(s.steps, o.step)
