@@ -41,7 +41,7 @@ func TestTakeOverNamespace(t *testing.T) {
 			s := newShop(t, webCall)
 			s.apply(mode, sameNamespace+chartPolicy)
 			s.protect("", "--yes", "!may call nothing", sharedQuestion, "NetworkPolicy shop/chart allows")
-			s.protect("", "--yes", "!may call nothing", "3 of 3", "shop/api, shop/db, shop/web allow calls that were never made", "see: bulkhead exposure -n shop\n"+finished)
+			s.protect("", "--yes", "!may call nothing", "3 of 3", "shop/api, shop/db, shop/web allow more than the learned calls", "see: bulkhead exposure -n shop\n"+finished)
 			s.protect("", "--yes --close", "same-namespace keeps future services open", "!"+finished)
 
 			answers := "--yes --answer wide:shop/db=narrow," + sharedQuestion + "=" + choice
@@ -131,7 +131,7 @@ func TestPruneRefusedAndUnused(t *testing.T) {
 	s.protect("", "--yes --prune", "No policy needs a change")
 
 	s.decideEdge("refuse", shortcut)
-	s.protect("", "--yes", "shop/web → shop/db TCP/5432 was denied in review, but policy still allows it", "never made", "!Done.")
+	s.protect("", "--yes", "shop/web → shop/db TCP/5432 was denied in review, but policy still allows it", "more than the learned calls", "!Done.")
 	s.protect("", "--yes --prune", "refused", "Would no longer allow: calls from shop/web to shop/db on TCP/5432", "Done.", finished)
 	s.expect(false, shortcut)
 	s.expect(true, apiCall, webCall)

@@ -136,7 +136,7 @@ func TestExcessOfAddressBlocks(t *testing.T) {
     {to: [{ipBlock: {cidr: 192.0.2.0/24}}], ports: [{port: 22}]}]`))
 	s.protect("", "--yes", "were seen: shop/db → 198.51.100.0/24 TCP/25.")
 	s.protect("", narrowDB, "try narrower policies")
-	s.protect("", "--yes", narrowed, "never made")
+	s.protect("", "--yes", narrowed, "more than the learned calls")
 	s.expect(true, mail, backup)
 	s.expect(false, call{"shop/db", "198.51.100.26", 25})
 

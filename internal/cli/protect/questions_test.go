@@ -51,7 +51,7 @@ func (s *scene) protect(input, args string, want ...string) string {
 
 const (
 	finished = "error: <nil>"
-	noExcess = "!never made"
+	noExcess = "!more than the learned calls"
 )
 
 func TestStepsNameClosedDirections(t *testing.T) {
@@ -162,7 +162,7 @@ func TestNarrow(t *testing.T) {
 	s.protect("narrow\nnobody\ny\n", "", "every pod → shop/db TCP/9187", "shop/api  shop/db TCP/5432", "only raise alerts", "Done.")
 	s.expect(true, strangerCall)
 	s.protect("", "--yes", "narrow the policies of shop/db", "removes: every pod → shop/db TCP/9187",
-		"The policies of shop/db allow calls that were never made", finished)
+		"The policies of shop/db allow more than the learned calls", finished)
 	s.expect(true, apiCall, call{"192.0.2.5", "shop/db", 22}, call{"192.0.2.9", "shop/db", 9187})
 	s.expect(false, strangerCall, firstVisitor, call{"staging/api", "shop/db", 9187})
 	s.protect("", "--yes", "!To answer", "!Plan: ", finished)
