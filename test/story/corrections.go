@@ -332,6 +332,13 @@ var corrections = []*correction{
 		},
 	},
 	{
+		since: "v0.8.0", commands: "`alerts`",
+		result: "The alert about a scan during learning has the `ip` of its client, which was empty.",
+		explains: func(d difference) bool {
+			return d.in("alerts", "alerts show") && d.subject == "[].client.ip" && d.want == "" && strings.Contains(d.previous.stdout, `"port-scan"`)
+		},
+	},
+	{
 		since: "v0.8.0", commands: "`flows`",
 		result:   "It lists denied DNS lookups, whose `event` and `protocol` are `lookup`.",
 		explains: func(d difference) bool { return d.in("flows") && d.added("")["protocol"] == "lookup" },
