@@ -48,7 +48,8 @@ func TestClusterWide(t *testing.T) {
 	if a.Breaks != "rule no-bad ingress[0]" || !strings.Contains(a.Advice, "narrow rule no-bad ingress[0]") || a.Client.Workload != "shop/bad-1" {
 		t.Errorf("alert %+v", a)
 	}
-	if m, err := d.client.Modes(ctx); err != nil || len(m) != 4 || len(m[1].Warnings)+len(m[1].Isolated) != 0 {
+	const onlyDenies = "not counted as enforced: no policy isolates bad-1"
+	if m, err := d.client.Modes(ctx); err != nil || len(m) != 4 || len(m[1].Isolated) != 0 || strings.Join(m[1].Warnings, "; ") != onlyDenies {
 		t.Errorf("modes %+v, %v", m, err)
 	}
 	d.refuses(api.ApplyRequest{Do: api.DoDelete, Names: []api.PolicyName{{Name: "no-bad"}}}, api.Conflict, "ClusterNetworkPolicy no-bad is managed by "+file)
