@@ -34,9 +34,11 @@ func (a *app) policyHandover() *cobra.Command {
 		Long: `List the learned calls that your NetworkPolicies would deny without Bulkhead's own kinds and its built-in rule for
 DNS, and print new NetworkPolicies that allow them. Run it before you remove Bulkhead, or start another engine.
 
-The list goes to stderr and the policies to stdout. The command changes nothing, and skips the calls that policy
-denies today. A NetworkPolicy has no DNS names, so the rule for one allows its port on the whole internet. Nodes,
+The list goes to stderr and the policies to stdout. The command changes nothing, and skips the calls that are
+blocked today. A NetworkPolicy has no DNS names, so the rule for one allows its port on the whole internet. Nodes,
 the API server and named networks become their present addresses. The list marks such rules.
+
+A call that passes only because of a mode gets no rule; allow or deny it first.
 
 Exits with 1 if a call would be denied, or the check is incomplete.`,
 		Example: "  kubectl bulkhead policy handover -A > missing.yaml\n  kubectl apply -f missing.yaml",
@@ -98,6 +100,6 @@ func printHandover(w io.Writer, h handover) {
 		fmt.Fprintf(w, "Review and apply %s for %s, and then repeat this check.\n",
 			cli.Plural(len(h.Policies), "new NetworkPolicy", "new NetworkPolicies"), scope)
 	case len(h.Calls)+len(h.Obstacles) == 0:
-		fmt.Fprintf(w, "The NetworkPolicies of %s allow every learned call that policy allows today.\n", scope)
+		fmt.Fprintf(w, "The NetworkPolicies of %s allow every learned call that passes today.\n", scope)
 	}
 }

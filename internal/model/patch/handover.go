@@ -53,6 +53,7 @@ func (b *Builder) handOver(h *permit.Handover, selects func(identity.Service) bo
 	slices.SortFunc(edges, func(x, y *flow.Edge) int { return x.Key.Compare(y.Key) })
 
 	for _, e := range edges {
+		needsDecision := false
 		for _, d := range []policy.Direction{policy.Egress, policy.Ingress} {
 			end := e.Client
 			if d == policy.Ingress {
@@ -65,13 +66,23 @@ func (b *Builder) handOver(h *permit.Handover, selects func(identity.Service) bo
 			worst := 0
 			for _, c := range connectionsOf(b.Writer.View, e, d) {
 				worst = max(worst, slices.Index(ruleOrder, h.Keep(c, d)))
+				needsDecision = needsDecision || h.Leaving && b.passesByMode(c) && h.Denies(c, d)
 			}
 			if worst > 0 {
 				out = append(out, api.StrandedCall{Connection: NameOf(e.Key), Service: end.Service.String(), Rule: ruleOrder[worst]})
 			}
 		}
+		if needsDecision {
+			b.Obstaclef("%s passes only because of a mode, which another engine lacks; allow or deny it first", e.Key)
+		}
 	}
 	return out
+}
+
+// passesByMode reports whether policy denies a connection that is not blocked.
+func (b *Builder) passesByMode(c policy.Connection) bool {
+	s := b.source.State
+	return s.Decide(c).Verdict == policy.Deny && s.Outcome(c) != policy.Deny
 }
 
 // connectionsOf returns the connections that represent an edge at one of its ends.

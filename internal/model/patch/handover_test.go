@@ -268,3 +268,13 @@ func TestHandoverNamesShadows(t *testing.T) {
 		t.Errorf("got the obstacles %q, want one for the shadow", p.Obstacles)
 	}
 }
+
+func TestHandoverNamesCallsThatPassByMode(t *testing.T) {
+	for mode, want := range map[policy.Mode]int{policy.Learn: 1, policy.AlertMode: 1, policy.Enforce: 0} {
+		s := inCluster(t, []flow.Edge{webToDB}, portable("closed", "podSelector: {}"+bothTypes))
+		s.State.Modes = state.NewModes(state.Config{Default: mode}, nil)
+		if p, _ := patchOf(t, s, api.PatchRequest{Handover: "*", Kubernetes: true}); len(p.Obstacles) != want || len(p.Edits) > 0 {
+			t.Errorf("%s: got the obstacles %q and %d edits, want %d and none", mode, p.Obstacles, len(p.Edits), want)
+		}
+	}
+}

@@ -61,23 +61,32 @@ func (w *Writer) NarrowedBy(edits []Edit) map[identity.Service]bool {
 	return out
 }
 
-// Keep makes the NetworkPolicies alone allow one end of a connection, if all policies together allow that connection. It
-// returns one of the values of [api.StrandedCall.Rule], or "" if no rule is missing.
-func (h *Handover) Keep(c policy.Connection, d policy.Direction) string {
-	s := &side{subject: c.Client.Workload, direction: d}
-	if d == policy.Ingress {
-		s.subject = c.Server.Workload
-	}
+// Denies reports whether the NetworkPolicies alone, before the handover, deny one end of a connection.
+func (h *Handover) Denies(c policy.Connection, d policy.Direction) bool {
+	s := sideOf(c, d)
 	if s.subject == nil || s.subject.HostNetwork {
-		return ""
+		return false
 	}
 	if len(h.universe.Of(s.subject.Service)) == 0 {
 		h.universe.Include(s.subject)
 	}
-	if h.allows(h.remaining(h.start, s), c, d) {
+	return !h.allows(h.remaining(h.start, s), c, d)
+}
+
+func sideOf(c policy.Connection, d policy.Direction) *side {
+	if d == policy.Ingress {
+		return &side{subject: c.Server.Workload, direction: d}
+	}
+	return &side{subject: c.Client.Workload, direction: d}
+}
+
+// Keep makes the NetworkPolicies alone allow one end of a connection, if all policies together allow that connection. It
+// returns one of the values of [api.StrandedCall.Rule], or "" if no rule is missing.
+func (h *Handover) Keep(c policy.Connection, d policy.Direction) string {
+	if !h.Denies(c, d) {
 		return ""
 	}
-	decision := h.lasting.Evaluate(h.View, c)
+	s, decision := sideOf(c, d), h.lasting.Evaluate(h.View, c)
 	if decision.Verdict != policy.Allow {
 		return ""
 	}
