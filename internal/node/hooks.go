@@ -1,6 +1,8 @@
 package node
 
 import (
+	"context"
+
 	"github.com/bulkhead-firewall/bulkhead/alert"
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
@@ -103,6 +105,10 @@ func (n *Node) connectChanges() {
 	})
 	n.Unprotected.Connect(unprotected.Hooks{
 		Alerts: n.Alerting.OfKind, CloseAlert: n.Alerting.Close, Synced: n.Kubernetes.Synced, Journal: n.Kubernetes.Journal,
+		Terminating: n.Kubernetes.Terminating,
+		Changes: func(ctx context.Context) []api.ObjectChange {
+			return n.Kubernetes.AgreeOnNumbers(n.Kubernetes.History(ctx)).Changes
+		},
 	})
 
 	n.Protection.Connect(func() state.Report {

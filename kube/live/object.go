@@ -31,7 +31,7 @@ type Object struct {
 	Endpoints Endpoints
 	Policy    string // YAML, without the status and the metadata that the API server maintains
 
-	// These fields are set only for a Node.
+	// These fields are set only for a Node, except that a Pod can be Leaving too.
 	Made    time.Time // its creation time
 	Machine string    // changes when the object is created again, and when its machine is reinstalled or boots
 	Leaving bool      // it is being deleted, or a taint announces the end of its machine
@@ -129,6 +129,7 @@ func readTrimmed(kind Kind, order []string, decode func(into any) error) (*item,
 		p := t.pod(m)
 		o.Pod = kube.Workload(&p, order)
 		o.Digest = string(t.Digest)
+		o.Leaving = !t.Metadata.Deleted.IsZero()
 		o.Pod.ID = "pod:" + o.Key()
 		o.Pod.Source = identity.SourceKube
 		o.Pod.Ownership = ownership(&p, o.Pod.Service)

@@ -64,6 +64,9 @@ func (c Command) In(namespace string) Command { return c.Option("-n", namespace)
 // Out makes the command write files into dir, unless it is empty.
 func (c Command) Out(dir string) Command { return c.Option("--out", dir) }
 
+// For limits the time for which the result of the command lasts.
+func (c Command) For(d time.Duration) Command { return c.Option("--for", duration(d)) }
+
 // Yes makes the command run without a prompt.
 func (c Command) Yes() Command { return c.Flag("--yes") }
 

@@ -1,6 +1,7 @@
 package unprotected
 
 import (
+	"context"
 	"fmt"
 	"maps"
 	"slices"
@@ -45,7 +46,7 @@ func (w *Watcher) acceptAcknowledged(s *state.State, running members, listed []a
 }
 
 // report keeps one alert open for each cause of some findings, and closes all others. It reports whether any is still open.
-func (w *Watcher) report(s *state.State, found []finding, listed []alert.Alert) (isOpen bool) {
+func (w *Watcher) report(ctx context.Context, s *state.State, found []finding, listed []alert.Alert) (isOpen bool) {
 	open := map[string]episode{}
 	continues := map[subject]bool{}
 	for _, f := range found {
@@ -72,16 +73,26 @@ func (w *Watcher) report(s *state.State, found []finding, listed []alert.Alert) 
 	}
 
 	for _, name := range slices.Sorted(maps.Keys(groups)) {
-		a := w.alertOf(s, open[name], groups[name])
+		a := w.alertOf(ctx, s, open[name], groups[name])
+		essence := essenceOf(a)
 		isListed := slices.ContainsFunc(listed, func(o alert.Alert) bool { return o.Details.Episode == name })
 
 		// An earlier daemon knew the causes, so its text stays until the findings change.
-		if last, isSent := w.sent[name]; last != a.Reason && (isSent || !isListed) {
+		if last, isSent := w.sent[name]; last != essence && (isSent || !isListed) {
 			w.env.Alerts.Send(a)
 		}
-		w.sent[name] = a.Reason
+		w.sent[name] = essence
 	}
 	return w.closeEnded(open, listed) || len(open) > 0
+}
+
+// essenceOf returns a text that changes if an alert has to be sent again.
+func essenceOf(a alert.Alert) string {
+	text := a.Reason
+	for _, x := range a.Details.Advice {
+		text += fmt.Sprint(" ", x.Purpose, x.Change)
+	}
+	return text
 }
 
 // episodeOf returns the open episode that has the cause of a finding, or a new one.

@@ -14,9 +14,6 @@ const (
 	// settleTime is how long a difference must last. It covers the writes of one commit, and the time until the plugin has
 	// recorded its command.
 	settleTime = 15 * time.Second
-	// shutdownTime replaces it while no workload is ready. The pods of a deleted service outlast its policies by their grace
-	// period, which is 30 seconds by default.
-	shutdownTime = 45 * time.Second
 	// lateEntry is how long journals are read for a difference, because the plugin may first wait for a slow node.
 	lateEntry = 2 * time.Minute
 )
@@ -31,8 +28,9 @@ const (
 // finding is a subject that needs an open alert.
 type finding struct {
 	subject
-	kind  string
-	scope string
+	kind      string
+	scope     string
+	workloads []*identity.Workload
 
 	lost   parts // for kindLost, with now and causes
 	now    protection
@@ -65,7 +63,7 @@ func (w *Watcher) findings(ctx context.Context, s *state.State, running members)
 		}
 
 		workloads := running.workloadsOf(s, sub)
-		f := finding{subject: sub}
+		f := finding{subject: sub, workloads: workloads}
 		if r.Parts != 0 && workloads != nil {
 			f.now = protectionOf(s, sub, workloads)
 			f.lost = r.Parts &^ f.now.active()
@@ -81,7 +79,7 @@ func (w *Watcher) findings(ctx context.Context, s *state.State, running members)
 			continue
 		}
 
-		if f.kind != kindRenamed && !w.hasLasted(&f, workloads) {
+		if f.kind != kindRenamed && !w.hasLasted(&f) {
 			waiting = true
 			continue
 		}
@@ -112,7 +110,7 @@ func isDecided(s *state.State, service identity.Service) bool {
 }
 
 // hasLasted reports whether a finding is due, and sets its beginning and its causes.
-func (w *Watcher) hasLasted(f *finding, workloads []*identity.Workload) bool {
+func (w *Watcher) hasLasted(f *finding) bool {
 	l, now := w.lapseOf(f.subject), w.env.Now()
 	if l.since.IsZero() {
 		l.since = now
@@ -121,12 +119,7 @@ func (w *Watcher) hasLasted(f *finding, workloads []*identity.Workload) bool {
 	if len(l.causes) > 0 {
 		f.began = l.causes[0].at
 	}
-
-	wait := shutdownTime
-	if slices.ContainsFunc(workloads, func(x *identity.Workload) bool { return !x.Unready }) {
-		wait = settleTime
-	}
-	return w.records[f.subject].Alert.Kind == f.kind || !now.Before(l.since.Add(wait))
+	return w.records[f.subject].Alert.Kind == f.kind || !now.Before(l.since.Add(settleTime))
 }
 
 // declared returns the parts that commands have taken without a change that this daemon has seen them make.

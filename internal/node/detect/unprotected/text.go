@@ -2,9 +2,11 @@ package unprotected
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/alert"
 	"github.com/bulkhead-firewall/bulkhead/internal/directory"
@@ -20,7 +22,7 @@ import (
 const maxNamed = 20
 
 // alertOf returns the alert about the findings of an episode.
-func (w *Watcher) alertOf(s *state.State, e episode, group []finding) alert.Alert {
+func (w *Watcher) alertOf(ctx context.Context, s *state.State, e episode, group []finding) alert.Alert {
 	now, words := w.env.Now(), directory.WordsOf(s.View)
 	a := alert.Alert{
 		Kind: alert.Unprotected, Severity: alert.High, Verdict: policy.Allow, Time: now, First: now, Last: now, Count: 1,
@@ -40,7 +42,11 @@ func (w *Watcher) alertOf(s *state.State, e episode, group []finding) alert.Aler
 		a.Advice = "protect it: " + suggest(&a, protecting(words, group)) + "; if it is meant to be open, acknowledge this alert"
 	default:
 		a.Reason = w.describeLoss(words, group)
-		a.Advice = "restore it: " + suggest(&a, restoring(s, words, group)) + "; to accept the new state, acknowledge this alert"
+		list, label := w.restoring(ctx, s, words, group), "restore it: "
+		if slices.ContainsFunc(list, func(x advice.Advice) bool { return x.Purpose == advice.Protect }) {
+			label = "restore the missing policies from their source, or write new ones: "
+		}
+		a.Advice = label + suggest(&a, list) + "; to accept the new state, acknowledge this alert"
 	}
 	return a
 }
@@ -117,20 +123,26 @@ func lossText(words directory.Words, f finding) string {
 	return strings.Join(texts, " and ")
 }
 
-// restoring returns the commands that end some losses. Undoing their causes is exact, so it is preferred.
-func restoring(s *state.State, words directory.Words, group []finding) (list []advice.Advice) {
-	var changes []uint64
+// restoring returns the commands that end some losses. An undo also restores the rules, so it is preferred.
+func (w *Watcher) restoring(ctx context.Context, s *state.State, words directory.Words, group []finding) (list []advice.Advice) {
+	isSeen := func(f finding) bool { return w.env.Config.Kubernetes != nil && f.quarantine == "" && len(f.causes) > 0 }
+	seen := slices.DeleteFunc(slices.Clone(group), func(f finding) bool { return !isSeen(f) })
+	list = w.undoing(ctx, loss{s, seen})
+	if len(list) > maxNamed { // a part of them could restore an isolation without its permissions
+		list = nil
+	}
+	canUndo := len(list) > 0
+
 	var modes, policies []finding
 	for _, f := range group {
-		canUndo := len(f.causes) > 0 && !slices.ContainsFunc(f.causes, func(c cause) bool { return c.number == 0 })
 		switch {
 		case f.quarantine != "":
-			line := command.Quarantine(f.target().Shown(s.View)).String()
-			list = append(list, advice.Advice{Command: line, Purpose: advice.Quarantine, Services: []string{f.String()}})
-		case canUndo:
-			for _, c := range f.causes {
-				changes = append(changes, c.number)
+			c := command.Quarantine(f.target().Shown(s.View))
+			if until := w.records[f.subject].Until; !until.IsZero() {
+				c = c.For(max(until.Sub(w.env.Now()).Round(time.Minute), time.Minute))
 			}
+			list = append(list, advice.Advice{Command: c.String(), Purpose: advice.Quarantine, Services: []string{f.String()}})
+		case canUndo && isSeen(f):
 		case f.lost&^f.now.written == 0:
 			modes = append(modes, f)
 		default:
@@ -138,9 +150,6 @@ func restoring(s *state.State, words directory.Words, group []finding) (list []a
 		}
 	}
 
-	for _, number := range slices.Backward(ordered.Union(changes)) {
-		list = append(list, advice.Advice{Command: command.Undo(number).String(), Purpose: advice.Undo, Change: number})
-	}
 	if len(modes) > maxNamed {
 		modes, policies = nil, append(policies, modes...)
 	}

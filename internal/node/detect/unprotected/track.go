@@ -20,6 +20,14 @@ type lapse struct {
 	causes []cause   // oldest first
 }
 
+// add notes a cause. Beyond the limit, the last one stands for all others, and cannot be undone.
+func (l *lapse) add(c cause) {
+	if len(l.causes) == maxCauses {
+		l.causes, c.edits = l.causes[:maxCauses-1], edits{}
+	}
+	l.causes = append(l.causes, c)
+}
+
 func (w *Watcher) lapseOf(sub subject) *lapse {
 	if w.lapses[sub] == nil {
 		w.lapses[sub] = &lapse{}
@@ -39,10 +47,12 @@ func (w *Watcher) running(s *state.State, namespaces []string) members {
 		if !isWatched || !state.Runs(x) || s.Unidentified[x.ID] != nil || namespaces != nil && !slices.Contains(namespaces, x.Namespace) {
 			continue
 		}
+		if w.env.Config.Kubernetes != nil && w.hooks.Terminating(x) { // the pods of a deleted service outlast its policies
+			continue
+		}
 
 		sub := subject{Service: x.Service}
-		isAlike := func(o *identity.Workload) bool { return o.Unready == x.Unready && o.SameLabels(x) }
-		if known := out[sub]; len(known) == 0 || !isAlike(known[len(known)-1]) {
+		if known := out[sub]; len(known) == 0 || !known[len(known)-1].SameLabels(x) {
 			out[sub] = append(known, x)
 		}
 		for _, t := range []state.QuarantineTarget{state.WorkloadTarget(x), {Kind: api.QuarantineOfService, Namespace: x.Namespace, Name: x.Service.Name}} {
@@ -105,8 +115,8 @@ func (w *Watcher) follow(c change) {
 		}
 		if c.declared && r.Parts&taken != 0 {
 			w.accept(sub, r.Parts&^taken)
-		} else if l := w.lapseOf(sub); r.Parts&taken != 0 && len(l.causes) < maxCauses {
-			l.causes = append(l.causes, c.cause)
+		} else if l := w.lapseOf(sub); r.Parts&taken != 0 {
+			l.add(c.cause)
 		}
 	}
 }
@@ -180,12 +190,14 @@ func describe(s *state.State, w *identity.Workload, r record, active parts) reco
 // raise stores a record if it differs from the known one, or if that needs renewal.
 func (w *Watcher) raise(sub subject, r record, now time.Time) {
 	old, known := w.records[sub]
-	if !r.Stray {
+	// The commands behind a lapse that has ended must not count as declaring a later one.
+	recovers := !r.Stray && w.lapses[sub] != nil
+	if recovers {
 		delete(w.lapses, sub)
 	}
 	isSame := r.Parts == old.Parts && r.ModeFrom == old.ModeFrom && r.Stray == old.Stray && r.Until.Equal(old.Until) &&
 		slices.Equal(r.Policies, old.Policies)
-	if !known || !isSame {
+	if !known || !isSame || recovers {
 		r.Since = now
 	} else if now.Before(old.Written.Add(renewEvery)) {
 		return

@@ -7,7 +7,8 @@
 //
 //   - record.go has the last known protection, and track.go follows the changes of the state;
 //   - journal.go recognizes the commands of the kubectl plugin, which reach a daemon like the writes of any other tool;
-//   - findings.go decides which differences are reported, episodes.go groups them into alerts, and text.go words those.
+//   - findings.go decides which differences are reported, episodes.go groups them into alerts, and text.go words those;
+//   - undo.go finds the changes whose undo restores a loss.
 package unprotected
 
 import (
@@ -18,6 +19,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/alert"
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/aligned"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/history"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
@@ -55,7 +57,7 @@ type Watcher struct {
 	checked time.Time    // the last comparison with a current state; zero if there was none since it began to watch
 	settled *state.State // the last state in which nothing was lacking
 	lapses  map[subject]*lapse
-	sent    map[string]string // the reason of each open alert that this daemon has sent, by episode
+	sent    map[string]string // the essence of each open alert that this daemon has sent, by episode
 }
 
 // Hooks are the calls into the components that have the alerts and the Kubernetes API.
@@ -64,8 +66,13 @@ type Hooks struct {
 	Alerts func(alert.Kind) []alert.Alert
 	// CloseAlert acknowledges an alert.
 	CloseAlert func(id string)
-	// Synced reports whether the objects of the Kubernetes API are current. It is called only if there is one, as is Journal.
+	// Synced reports whether the objects of the Kubernetes API are current. It is called only if there is one, as are the
+	// following hooks.
 	Synced func() bool
+	// Terminating reports whether the pod of a workload is being deleted.
+	Terminating func(*identity.Workload) bool
+	// Changes returns the changes of objects that can be undone, newest first, with numbers that are valid on all nodes.
+	Changes func(context.Context) []api.ObjectChange
 	// Journal returns the plugin's entries in a namespace.
 	Journal func(ctx context.Context, namespace string) ([]history.Entry, error)
 }
@@ -80,9 +87,9 @@ type change struct {
 
 // cause describes a change that no command is known to have made.
 type cause struct {
-	at     time.Time
-	number uint64 // with which it can be undone, or 0
-	who    string
+	at    time.Time
+	who   string
+	edits // empty outside the Kubernetes API
 }
 
 // New creates the Watcher. Call Connect before using it.
@@ -126,10 +133,9 @@ func (w *Watcher) Mirrored(p *desired.Plan, recorded api.RecordedChange) {
 	if slices.Contains(c.namespaces, "") {
 		c.namespaces = nil
 	}
-	if recorded.Late { // it cannot be undone
-		recorded.Number = 0
-	}
-	w.enqueue(c, cause{number: recorded.Number, who: recorded.Who})
+	why := cause{who: recorded.Who}
+	why.policies, why.modes = p.ObjectEdits()
+	w.enqueue(c, why)
 }
 
 // Quarantined follows a change of quarantines. Only a command and an expiry have an author.
@@ -150,7 +156,7 @@ func (w *Watcher) enqueue(c change, why cause) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if last := len(w.queue) - 1; last+1 == maxQueued {
-		c.before, c.namespaces, c.number = w.queue[last].before, nil, 0
+		c.before, c.namespaces, c.edits = w.queue[last].before, nil, edits{}
 		c.declared = c.declared || w.queue[last].declared
 		w.queue = w.queue[:last]
 	}
@@ -196,7 +202,7 @@ func (w *Watcher) Check(ctx context.Context) {
 	listed := w.hooks.Alerts(alert.Unprotected)
 	w.acceptAcknowledged(s, running, listed)
 	found, waiting := w.findings(ctx, s, running)
-	isOpen := w.report(s, found, listed)
+	isOpen := w.report(ctx, s, found, listed)
 	if w.settled = nil; !waiting && !isOpen {
 		w.settled = s
 	}

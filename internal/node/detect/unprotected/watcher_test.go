@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -15,6 +16,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/history"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/node"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/detect/unprotected"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/desired"
@@ -23,6 +25,8 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/env"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/fanout"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/ledger"
+	"github.com/bulkhead-firewall/bulkhead/internal/rules/policytext"
+	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
 // rig is a Watcher with a clock, a list of alerts and a journal that the test controls.
@@ -34,8 +38,10 @@ type rig struct {
 	now     time.Time
 	alerts  []alert.Alert
 	journal []history.Entry
-	others  []string       // the other members of the cluster
-	ledger  *ledger.Ledger // nil without a cluster
+	changes []api.ObjectChange // newest first
+	deleted string             // the namespace whose pods are terminating
+	others  []string           // the other members of the cluster
+	ledger  *ledger.Ledger     // nil without a cluster
 }
 
 func (r *rig) Peers() (alive, down []string)                               { return r.others, nil }
@@ -86,7 +92,9 @@ func (r *rig) start() {
 	r.watcher = unprotected.New(e, r.Desired)
 	r.watcher.Connect(unprotected.Hooks{
 		Alerts: func(alert.Kind) []alert.Alert { return r.alerts }, CloseAlert: r.ack, Synced: func() bool { return true },
-		Journal: func(context.Context, string) ([]history.Entry, error) { return r.journal, nil },
+		Journal:     func(context.Context, string) ([]history.Entry, error) { return r.journal, nil },
+		Changes:     func(context.Context) []api.ObjectChange { return r.changes },
+		Terminating: func(w *identity.Workload) bool { return w.Namespace == r.deleted },
 	})
 	r.watcher.Restore()
 }
@@ -174,12 +182,38 @@ func (r *rig) write(text string) {
 	r.check(r.Desired.LoadPolicyDir())
 }
 
-// label sets the modes of a Namespace, as the change 1900000000 of flux.
-func (r *rig) label(namespace string, modes map[string]string) {
+// mirror makes an edit of flux in the Kubernetes API. Edits at the same time are one change; these are numbered from 1.
+func (r *rig) mirror(edit func(*desired.Plan)) {
 	r.t.Helper()
-	p, err := r.Desired.Mirror(func(p *desired.Plan) { r.check(p.SetLabels(namespace, modes, r.Desired.PlanOptions())) })
+	p, err := r.Desired.Mirror(edit)
 	r.check(err)
-	r.watcher.Mirrored(p, api.RecordedChange{Number: 1900000000, Who: "flux"})
+	if len(r.changes) == 0 || !r.changes[0].Time.Equal(r.now) {
+		r.changes = slices.Insert(r.changes, 0, api.ObjectChange{Number: uint64(len(r.changes) + 1), Time: r.now})
+	}
+	policies, modes := p.ObjectEdits()
+	c := &r.changes[0]
+	c.Policies, c.Modes = append(c.Policies, policies...), append(c.Modes, modes...)
+	r.watcher.Mirrored(p, api.RecordedChange{Number: c.Number, Who: "flux"})
+}
+
+// label sets the modes of a Namespace.
+func (r *rig) label(namespace string, modes map[string]string) {
+	r.mirror(func(p *desired.Plan) { r.check(p.SetLabels(namespace, modes, r.Desired.PlanOptions())) })
+}
+
+// object writes a Policy, named namespace/name, or deletes it if it has no spec.
+func (r *rig) object(name, spec string) {
+	namespace, name, _ := strings.Cut(name, "/")
+	text := fmt.Sprintf("{apiVersion: bulkhead.dev/v1alpha1, kind: Policy, metadata: {name: %s, namespace: %s}, spec: {%s}}", name, namespace, spec)
+	r.mirror(func(p *desired.Plan) {
+		ref := state.PolicyRef{Key: policy.Key{Kind: policy.KindPolicy, Namespace: namespace, Name: name}}
+		if delete(p.Wanted, ref); spec != "" {
+			parsed, err := policytext.Parse(text)
+			r.check(err)
+			parsed.Text = text
+			p.Wanted[ref] = state.Policy{Policy: *parsed, From: state.SourceKubernetes}
+		}
+	})
 }
 
 const (
@@ -276,7 +310,7 @@ func TestOneCauseHasOneAlert(t *testing.T) {
 	r.label("shop", nil)
 	r.label("ops", nil)
 	a := r.expect("ops/api, shop/db lost mode enforce", "done by flux")
-	if list := a.Details.Advice; len(list) != 1 || list[0].Change != 1900000000 {
+	if list := a.Details.Advice; len(list) != 1 || list[0].Command != "bulkhead undo 2" {
 		t.Errorf("got %+v, want the undo of the change", list)
 	}
 	r.run("shop/web")
@@ -302,6 +336,26 @@ func TestPluginDeclaresLoss(t *testing.T) {
 			r.expect(tt.want...)
 		})
 	}
+}
+
+func TestRevertedCommandDeclaresNoLaterLoss(t *testing.T) {
+	r := newCluster(t)
+	r.label("shop", nil)
+	r.journal = []history.Entry{{Time: r.now, Modes: []api.ModeEdit{{ModeLabel: api.ModeLabel{Namespace: "shop"}, Before: "enforce"}}}}
+	r.pass(5 * time.Second)
+	r.label("shop", enforce)
+	r.expect()
+
+	r.label("shop", nil)
+	r.expect("shop/db, shop/web lost mode enforce")
+}
+
+func TestTerminatingPodsLoseNothing(t *testing.T) {
+	r := newCluster(t)
+	r.label("shop", nil)
+	r.deleted = "shop"
+	r.pass(time.Hour)
+	r.expect()
 }
 
 func TestPluginDeclaresDeletion(t *testing.T) {
@@ -351,6 +405,10 @@ func TestVanishedQuarantine(t *testing.T) {
 	r.expect()
 	annotate(fmt.Sprintf(order, `, "lift": true`), "alice")
 	r.expect()
+
+	annotate(fmt.Sprintf(order, `, "until": "`+r.now.Add(time.Hour).Format(time.RFC3339)+`"`), "alice")
+	annotate("", "")
+	r.expect("bulkhead quarantine shop/db --for 1h;")
 }
 
 func TestNewServices(t *testing.T) {

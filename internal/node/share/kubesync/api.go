@@ -70,6 +70,7 @@ type API struct {
 
 	mu           sync.Mutex
 	localPods    map[string]string       // UIDs of the pods of this node, by namespace/name
+	terminating  map[string]bool         // the pods that are being deleted, by namespace/name
 	objects      map[string]*knownObject // all but pods and policies, by objectKey
 	policies     map[string]*live.Object // changed policies and Namespaces that are not active yet, by objectKey; nil: deleted
 	commits      commits                 // decides which of them wait
@@ -119,6 +120,7 @@ func NewAPI(e env.Env, desired *desired.State, dp *dataplane.Manager, inventory 
 		dataplane:    dp,
 		inventory:    inventory,
 		localPods:    map[string]string{},
+		terminating:  map[string]bool{},
 		objects:      map[string]*knownObject{},
 		policies:     map[string]*live.Object{},
 		commits:      newCommits(),

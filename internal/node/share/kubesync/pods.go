@@ -93,6 +93,9 @@ func (k *API) recordPod(o *live.Object) bool {
 	} else {
 		delete(k.localPods, name)
 	}
+	if delete(k.terminating, name); o.Leaving {
+		k.terminating[name] = true
+	}
 	k.mu.Unlock()
 	if here && !wasHere {
 		k.announce(name)
@@ -111,6 +114,16 @@ func (k *API) dropPod(name string) {
 		k.announce(name)
 	}
 	k.orphans.withdraw(k.index, podPrefix+name)
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	delete(k.terminating, name)
+}
+
+// Terminating reports whether the pod of a workload is being deleted. Such a pod can be ready until its grace period ends.
+func (k *API) Terminating(w *identity.Workload) bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.terminating[w.Namespace+"/"+w.Name]
 }
 
 // keepLabels copies the labels and service of a deleted pod object to its workload, so that policies keep selecting it.

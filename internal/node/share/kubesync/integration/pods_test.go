@@ -52,6 +52,30 @@ func TestOnlyACompleteListRemovesPods(t *testing.T) {
 	}
 }
 
+func TestTerminatingPod(t *testing.T) {
+	n := newNode(t)
+	pod := &identity.Workload{Namespace: "shop", Name: "db-0"}
+	const deleted = `"deletionTimestamp": "2026-01-02T03:04:05Z"`
+	for _, step := range []struct {
+		metadata string // empty: the pod is gone
+		want     bool
+	}{{`"uid": "a"`, false}, {deleted, true}, {`"uid": "b"`, false}, {deleted, true}, {"", false}} {
+		err := n.Kubernetes.ReplacePods(func(put func(*live.Object)) error {
+			if step.metadata == "" {
+				return nil
+			}
+			o, err := live.Restore(live.Pods, fmt.Appendf(nil, `{"metadata": {"name": "db-0", "namespace": "shop", %s}}`, step.metadata), nil)
+			if err == nil {
+				put(o)
+			}
+			return err
+		})
+		if got := n.Kubernetes.Terminating(pod); err != nil || got != step.want {
+			t.Errorf("%s: got %t, %v; want %t", step.metadata, got, err, step.want)
+		}
+	}
+}
+
 // TestMemoryPerPod guards the figure that the sizing guide in docs/reference/performance.md rests on.
 func TestMemoryPerPod(t *testing.T) {
 	const pods, limit = 6000, 1200
