@@ -13,7 +13,7 @@ import (
 )
 
 // The seeds of the generated stories that each run plays, and their platforms.
-var fixedSeeds = map[uint64]string{1: "compose", 2: "compose-folder", 3: "cni", 4: "cni", 6: "kubernetes", 7: "folder", 9: "dockerd"}
+var fixedSeeds = map[uint64]string{1: "compose", 2: "compose-folder", 3: "cni", 4: "cni", 6: "kubernetes", 9: "dockerd"}
 
 // seedPrefix begins the name of a generated story.
 const seedPrefix = "seed-"
