@@ -25,7 +25,11 @@ func (l *orderedRules) decide(q *query, least matchKind) found {
 	case rule != "":
 		return found{allow: true, builtIn: rule}
 	}
-	return l.decideByTiers(q, least)
+	f := l.decideByTiers(q, least)
+	if r := l.resolverDenial(q, f); r != nil {
+		return found{rule: r}
+	}
+	return f
 }
 
 // decideByTiers is the part of [orderedRules.decide] that policies control.

@@ -78,7 +78,7 @@ func appendSpan(set portset.Set, next portset.Span) portset.Set {
 
 // rulesFor returns the rules that can match the peer of a query on some port.
 func rulesFor(rules []*rule, q *query) (out []*rule) {
-	dependsOnPort := func(p peer) bool { return p.kind == PeerService }
+	dependsOnPort := func(p peer) bool { return p.kind == PeerService || p.isDNS() }
 	for _, r := range rules {
 		// Only an address that is not a pod's can have different roles on different ports.
 		if q.other.Workload == nil || r.matchPeers(q) != noMatch || slices.ContainsFunc(r.peers, dependsOnPort) {

@@ -37,6 +37,7 @@ func (b *builder) gather(l *orderedRules) {
 	b.markCluster()
 	if b.dir == Egress {
 		b.metadataLookups(l)
+		b.deniedResolverBackends(l)
 	} else {
 		b.hairpins(l)
 	}

@@ -9,13 +9,18 @@ import (
 // docs/guides/upgrade.md is generated from it.
 var corrections = []*correction{
 	{
+		since: "v0.9.0", commands: "Deny rules for `network: dns`",
+		result: "They also block queries straight to the pods behind a resolver's Service, which is where a socket load balancer sends all queries. " +
+			"To keep a client's DNS working, allow those pods in a policy of an earlier priority.",
+		leaves:   otherVerdicts,
+		explains: func(d difference) bool { return d.in("deny") && slices.Contains(d.current.args, "dns") },
+	},
+	{
 		since: "v0.9.0", commands: "`alerts`, `status`",
-		result: "An alert of the kind `unprotected` reports protection that ended without a command, and a new unrestricted service. " +
-			"It replaces the warning about a renamed project.",
+		result: "An alert of the kind `unprotected` reports protection that ended without a command, and a new unrestricted service.",
 		explains: func(d difference) bool {
 			acksMore := d.in("alerts ack") && len(d.current.args) > len(d.previous.args)
-			return d.in("alerts") && d.added("")["kind"] == "unprotected" || acksMore && d.isOfJSON() ||
-				d.in("status") && strings.HasPrefix(d.subject, ".warning") && d.got == nil && strings.Contains(d.previous.stdout, "--map ")
+			return d.in("alerts") && d.added("")["kind"] == "unprotected" || acksMore && d.isOfJSON()
 		},
 	},
 	{

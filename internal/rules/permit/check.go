@@ -197,7 +197,21 @@ func (w *Writer) covers(s *side, c effect.Change) bool {
 		return false
 	}
 	meant := w.withoutBuiltIns().Access(s.scope, c.Subject, s.direction).Allowed(c.Peer)
-	return len(c.Gained.Or(c.Lost).Without(meant)) == 0
+	return len(c.Gained.Or(c.Lost).Without(meant).Without(w.behindResolver(s, c))) == 0
+}
+
+// behindResolver returns the ports on which the peer of a change serves the queries of a side to the network "dns".
+func (w *Writer) behindResolver(s *side, c effect.Change) (ports portset.Set) {
+	if s.direction != policy.Egress || s.other.Peer.Network != policy.NetworkDNS || c.Peer.Workload == nil {
+		return nil
+	}
+	for _, b := range w.View.ResolverBackends(c.Subject.Workload) {
+		owner := w.View.Owner(b.Addr)
+		if owner != nil && owner.Service == c.Peer.Workload.Service && s.ports.Contains(portset.At(b.Protocol, identity.DNSPort)) {
+			ports = ports.Or(portset.Range(b.Protocol, b.Port, b.Port))
+		}
+	}
+	return ports
 }
 
 // belongs reports whether a party is part of the service of a workload, now or in future.
