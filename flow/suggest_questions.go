@@ -3,6 +3,7 @@ package flow
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
@@ -161,6 +162,8 @@ func (s *suggester) noteQuestions(suggestion *Suggestion) {
 		suggestion.Questions = append(suggestion.Questions, row)
 	}
 	s.askWide(suggestion, answers)
+	maps.Copy(answers, s.recorded.AboutEnded(suggestion.Service.Namespace))
+	maps.Copy(answers, proposal.Answers(s.Answers).AboutEnded(suggestion.Service.Namespace))
 	if len(answers) > 0 {
 		suggestion.Policy.Annotations = map[string]string{proposal.Annotation: answers.AnnotationValue(suggestion.Service.Namespace)}
 	}

@@ -37,11 +37,19 @@ func TestRunsByNameNeedAnAnswer(t *testing.T) {
 	s := newShopWithRuns(t)
 	s.protect("", "--yes", runsQuestion, endedQuestion, runsLabel, "!"+finished)
 	s.protect("", "--yes --answer "+runsQuestion+"=label"+areRuns, "Done.")
-	s.protect("", "--yes", "2 of 4 services are enforced", endedQuestion, "!"+finished)
-	s.protect("", "--yes"+areRuns, "ended runs", "2 of 2 services are enforced", finished)
+	s.protect("", "--yes", "ended runs", "2 of 2 services are enforced", finished)
 
 	s.expect(true, apiCall, s.startRun("shop/job-test", identity.Labels{identity.ServiceNameLabel: "job-test"}))
 	s.expect(false, s.startRun("shop/job-19-test", nil))
+}
+
+func TestLateAnswerAboutRunsIsRecorded(t *testing.T) {
+	s := newShopWithRuns(t)
+	s.protect("", "--yes --answer "+runsQuestion+"=label", "Done.")
+	s.protect("", "--yes", "2 of 4 services are enforced", endedQuestion, "!"+finished)
+
+	s.protect("", "--yes"+areRuns, finished)
+	s.protect("", "--yes", "ended runs", "2 of 2 services are enforced", finished)
 }
 
 // A number in a name may be a year or a customer.

@@ -1,6 +1,7 @@
 package rollout
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -92,12 +93,40 @@ func (r *Run) explainUnasked(plan *Plan, id string, isUnknown bool, asked []api.
 	}
 }
 
+// planRecord returns the step that records answers which change no rule in the policies of some services.
+func (r *Run) planRecord(ctx context.Context, services []string, answers []api.Answer) (plan Plan, err error) {
+	if len(answers) == 0 {
+		return plan, nil
+	}
+	results, err := r.rework(ctx, &plan, r.Opts.Out, api.Rework{Record: answers})
+	if err != nil {
+		return plan, err
+	}
+	if len(results[0].docs) == 0 {
+		for _, a := range answers {
+			reason := cmp.Or(results[0].Obstacle, "the files that have it are not applied yet")
+			plan.Waitf(a.Question, "the answer to %s is not recorded: %s", r.Facts.question(a.Question), reason)
+		}
+		return plan, nil
+	}
+
+	step := &Step{Action: Revise, State: Planned, Services: services}
+	step.expects = func(c api.Consequence) bool { return c.Kind == incomplete }
+	for _, a := range answers {
+		step.settles = append(step.settles, a.Question)
+	}
+	step.SetChange(Change{Docs: results[0].docs})
+	plan.Steps, plan.Waits = []*Step{step}, nil
+	return plan, nil
+}
+
 // implements reports whether a step does what an answer says.
 func (s *Step) implements(id, choice string) bool {
 	if isAboutExcess(id) {
 		return slices.Contains(s.settles, id)
 	}
-	return slices.Contains(s.Services, proposal.ServiceOf(id)) && slices.ContainsFunc(s.Change.Docs, func(d Document) bool {
+	isAboutStep := isAboutEnded(id) || slices.Contains(s.Services, proposal.ServiceOf(id))
+	return isAboutStep && slices.ContainsFunc(s.Change.Docs, func(d Document) bool {
 		p := ParseOne(d.Text)
 		return p != nil && proposal.Recorded(p)[id] == choice
 	})

@@ -94,7 +94,7 @@ func (r *Run) Plan(ctx context.Context) error {
 		return err
 	}
 	// Each planner sees the steps of those before it.
-	for _, planner := range []func(context.Context) (Plan, error){r.decide, r.planSteps, r.planWide, r.planTrials} {
+	for _, planner := range []func(context.Context) (Plan, error){r.decide, r.planSteps, r.planWide, r.planEnded, r.planTrials} {
 		plan, err := planner(ctx)
 		if err != nil {
 			return err

@@ -1,12 +1,14 @@
 package rollout
 
 import (
+	"context"
 	"fmt"
 	"maps"
 	"slices"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/directory"
+	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/proposal"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/count"
 )
@@ -14,16 +16,15 @@ import (
 // A policy for an ended run of a job would never select a workload again, and the run would wait forever for traffic. Names
 // only suggest such runs, because a number may also be a year or a customer, so the user is asked.
 
-// The question about stopped services that may be runs of one job, and its choices. Its ID names any one of them.
+// The choices of the question [proposal.Ended], whose ID names any one of the stopped services.
 const (
-	endedQuestion = "ended"
 	endedServices = "services"
 	endedRuns     = "runs"
 )
 
 const maxListedRuns = 3
 
-func isAboutEnded(id string) bool { return proposal.ParseID(id).Kind == endedQuestion }
+func isAboutEnded(id string) bool { return proposal.ParseID(id).Kind == proposal.Ended }
 
 // sortOutRuns removes the ended runs of jobs from the selected services, unless they are named or enforced. It adds the
 // questions and notes to the report, and returns the blockers of the services that stay.
@@ -31,12 +32,7 @@ func (f *Facts) sortOutRuns(r *Report, selected []api.ServiceMode, o *Options) (
 	if o.Namespace == "" && !o.All {
 		return selected, nil
 	}
-	answers := map[string]string{} // by job
-	for id, choice := range o.Answers {
-		if isAboutEnded(id) {
-			answers[f.jobOf(proposal.ServiceOf(id))] = choice
-		}
-	}
+	answers := f.answersByJob(o.Answers)
 
 	var rest []api.ServiceMode
 	ended, undecided := map[string][]string{}, map[string][]string{} // by job
@@ -44,7 +40,7 @@ func (f *Facts) sortOutRuns(r *Report, selected []api.ServiceMode, o *Options) (
 		job, learning := f.jobOf(m.Service), f.Learning[m.Service]
 		switch stage, _ := f.stage(m, o); {
 		case learning.RunOf == "" || m.Workloads > 0 || stage == Enforced:
-		case learning.CertainRun || answers[job] == endedRuns:
+		case learning.CertainRun || answers[job] == endedRuns && len(f.Own(m.Service)) == 0:
 			ended[job] = append(ended[job], m.Service)
 			continue
 		case stage == Learning && len(f.Own(m.Service)) == 0 && answers[job] != endedServices:
@@ -79,6 +75,25 @@ func (f *Facts) sortOutRuns(r *Report, selected []api.ServiceMode, o *Options) (
 	return rest, blockers
 }
 
+// answersByJob returns the answers about ended runs that policies record, or that are given now.
+func (f *Facts) answersByJob(given proposal.Answers) map[string]string {
+	out := map[string]string{}
+	add := func(answers proposal.Answers) {
+		for _, id := range slices.Sorted(maps.Keys(answers)) {
+			if isAboutEnded(id) {
+				out[f.jobOf(proposal.ServiceOf(id))] = answers[id]
+			}
+		}
+	}
+	for _, p := range f.Policies {
+		if p.parsed != nil {
+			add(proposal.Recorded(p.parsed))
+		}
+	}
+	add(given)
+	return out
+}
+
 // jobOf returns the namespace and the name of the job of which a service may be a run.
 func (f *Facts) jobOf(service string) string {
 	namespace, _ := Split(service)
@@ -87,7 +102,7 @@ func (f *Facts) jobOf(service string) string {
 
 func (f *Facts) askAboutRuns(services []string) api.Question {
 	return api.Question{
-		ID: endedQuestion + ":" + services[0], Service: services[0], Required: true,
+		ID: proposal.Ended + ":" + services[0], Service: services[0], Required: true,
 		Text: fmt.Sprintf("Will %s run again under the same name? The name suggests an ended run of a job.",
 			count.List(f.Words.Names(services), maxListedRuns)),
 		Choices: []api.Choice{
@@ -112,4 +127,28 @@ func (r *Run) offerAnswersAboutRuns() error {
 		}
 	}
 	return nil
+}
+
+// planEnded returns the step that records the answers about ended runs, unless another step writes a policy that has them.
+func (r *Run) planEnded(ctx context.Context) (plan Plan, err error) {
+	var services []string
+	var answers []api.Answer
+	pending := r.pendingAnswers()
+	for _, id := range slices.Sorted(maps.Keys(pending)) {
+		if !isAboutEnded(id) || slices.ContainsFunc(r.Report.Steps, func(s *Step) bool { return s.implements(id, pending[id]) }) {
+			continue
+		}
+		namespace, _ := Split(proposal.ServiceOf(id))
+		canHold := func(s *Service) bool {
+			own, _ := Split(s.Name)
+			isBusy := slices.ContainsFunc(r.Report.Steps, func(step *Step) bool { return len(step.Change.Docs) > 0 && slices.Contains(step.Services, s.Name) })
+			return own == namespace && len(r.Facts.Own(s.Name)) > 0 && !isBusy
+		}
+		if i := slices.IndexFunc(r.Report.Services, canHold); i >= 0 {
+			holder := r.Report.Services[i].Name
+			services = ordered.Union(services, []string{holder})
+			answers = append(answers, api.Answer{Service: holder, Question: id, Choice: pending[id]})
+		}
+	}
+	return r.planRecord(ctx, services, answers)
 }

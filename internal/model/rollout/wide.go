@@ -193,37 +193,18 @@ func (r *Run) planWide(ctx context.Context) (plan Plan, err error) {
 }
 
 // planKeep returns the step that records the answer keep.
-func (r *Run) planKeep(ctx context.Context, list []*wideness) (plan Plan, err error) {
-	if len(list) == 0 {
-		return plan, nil
-	}
-	step := &Step{Action: Revise, State: Planned}
-	step.expects = func(c api.Consequence) bool { return c.Kind == incomplete } // it changes no rule
-	var intent api.Rework
+func (r *Run) planKeep(ctx context.Context, list []*wideness) (Plan, error) {
+	var services []string
+	var answers []api.Answer
 	for _, w := range list {
 		answer := api.Answer{Service: w.services[0], Question: w.ID, Choice: exposure.Keep}
 		if w.ID != exposure.ServiceQuestion(w.Service) { // the answer for a shared policy goes with it
 			answer.Policy = w.policies[0].PolicyName
 		}
-		intent.Record = append(intent.Record, answer)
-		step.Services = ordered.Union(step.Services, w.services)
-		step.settles = append(step.settles, w.ID)
+		answers = append(answers, answer)
+		services = ordered.Union(services, w.services)
 	}
-
-	results, err := r.rework(ctx, &plan, r.Opts.Out, intent)
-	if err != nil {
-		return plan, err
-	}
-	if docs := results[0].docs; len(docs) > 0 {
-		step.SetChange(Change{Docs: docs})
-		plan.Steps, plan.Waits = []*Step{step}, nil
-		return plan, nil
-	}
-	for _, w := range list {
-		reason := cmp.Or(results[0].Obstacle, "the files that have it are not applied yet")
-		plan.Waitf(w.ID, "the answer to %s is not recorded: %s", r.Facts.question(w.ID), reason)
-	}
-	return plan, nil
+	return r.planRecord(ctx, services, answers)
 }
 
 // keptOpenBy returns the policies that give the future pods of the run's namespace or project excess.

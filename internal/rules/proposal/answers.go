@@ -27,6 +27,10 @@ const Proxy = "proxy"
 // Unidentified is the kind of question about the clients of a service that may be workloads which were never identified.
 const Unidentified = "unidentified"
 
+// Ended is the kind of question about stopped services that may be runs of one job. Runs get no policy, so the other policies
+// of their namespace record the answer.
+const Ended = "ended"
+
 // The kinds of question about the outside peers on one port of a service.
 const (
 	Published = "published" // who may call it
@@ -106,6 +110,17 @@ func (a Answers) Of(service string) Answers {
 	out := Answers{}
 	for id, choice := range a {
 		if ServiceOf(id) == service {
+			out[id] = choice
+		}
+	}
+	return out
+}
+
+// AboutEnded returns the answers of the kind [Ended] in a namespace.
+func (a Answers) AboutEnded(namespace string) Answers {
+	out := Answers{}
+	for id, choice := range a {
+		if strings.HasPrefix(id, Ended+":"+namespace+"/") {
 			out[id] = choice
 		}
 	}
