@@ -44,7 +44,7 @@ func (b *Cluster) commandsIn(ctx context.Context, namespace string) (out []*caus
 		return nil
 	}
 	for _, e := range j.entries {
-		if namespace != centralJournal {
+		if namespace != history.CentralJournal {
 			e.Who = "" // a team can write any name
 		}
 		if e.Number >= history.FirstEntry {
@@ -56,11 +56,11 @@ func (b *Cluster) commandsIn(ctx context.Context, namespace string) (out []*caus
 
 // commandsFor returns the commands of the central journal, and those of the teams that may have made other edits.
 func (b *Cluster) commandsFor(ctx context.Context, changes []api.ObjectChange) []*cause {
-	commands := b.commandsIn(ctx, centralJournal)
+	commands := b.commandsIn(ctx, history.CentralJournal)
 	var namespaces []string
 	for i, causes := range causesOf(changes, commands) {
 		for j, e := range changes[i].Policies {
-			isNew := e.Namespace != "" && e.Namespace != centralJournal && !slices.Contains(namespaces, e.Namespace)
+			isNew := e.Namespace != "" && e.Namespace != history.CentralJournal && !slices.Contains(namespaces, e.Namespace)
 			if causes[j] == nil && mayBePlugin(changes[i].Who) && isNew && len(namespaces) < maxTeamJournals {
 				namespaces = append(namespaces, e.Namespace)
 			}

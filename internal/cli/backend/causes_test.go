@@ -163,7 +163,7 @@ func TestCommandOfATeamIsOneChange(t *testing.T) {
 	c := newCluster(t, dbPolicy("x", "api", ""), dbPolicy("z", "web", ""))
 	before := c.dump()
 	c.setFailure(func(r *http.Request) int {
-		if r.Method != http.MethodGet && strings.HasPrefix(r.URL.Path, configMaps(centralJournal)) {
+		if r.Method != http.MethodGet && strings.HasPrefix(r.URL.Path, configMaps(history.CentralJournal)) {
 			return http.StatusForbidden
 		}
 		return 0

@@ -26,7 +26,7 @@ func (b *Cluster) history(ctx context.Context, limit int) ([]api.Generation, err
 	// Only the daemon can confirm what the journal of a team says.
 	for _, c := range h.commands {
 		i := slices.IndexFunc(h.changes, func(x *joinedChange) bool { return x.command == c })
-		if !c.Concerns(b.options.Scope()) || (i < 0 && c.journal.Namespace != centralJournal) {
+		if !c.Concerns(b.options.Scope()) || (i < 0 && c.journal.Namespace != history.CentralJournal) {
 			continue
 		}
 		row := c.asSeen(c.Row())

@@ -18,9 +18,6 @@ import (
 )
 
 const (
-	journalName    = history.JournalName
-	centralJournal = history.CentralJournal
-
 	maxEntries      = 100
 	maxJournalBytes = 900 << 10 // compressed; a ConfigMap holds 1 MiB
 )
@@ -44,16 +41,16 @@ func configMaps(namespace string) string { return "/api/v1/namespaces/" + namesp
 func mayHold(namespace string, e history.Entry) bool {
 	outside := func(p api.PolicyText) bool { return p.Namespace != namespace || !kinds[p.Kind].namespaced }
 	onlyPolicies := len(e.Modes)+len(e.Overrides)+len(e.Replaced)+len(e.Generations) == 0
-	return namespace == centralJournal || (onlyPolicies && !slices.ContainsFunc(slices.Concat(e.Policies, e.Steps), outside))
+	return namespace == history.CentralJournal || (onlyPolicies && !slices.ContainsFunc(slices.Concat(e.Policies, e.Steps), outside))
 }
 
 // readJournal returns the journal of a namespace, which is empty if it does not exist.
 func (b *Cluster) readJournal(ctx context.Context, namespace string) (*journal, error) {
 	j := &journal{
 		TypeMeta:   metav1.TypeMeta{APIVersion: "v1", Kind: "ConfigMap"},
-		ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Name: journalName},
+		ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Name: history.JournalName},
 	}
-	if err := b.kube.Get(ctx, configMaps(namespace)+"/"+journalName, j); api.HasCode(err, api.NotFound) {
+	if err := b.kube.Get(ctx, configMaps(namespace)+"/"+history.JournalName, j); api.HasCode(err, api.NotFound) {
 		return j, nil
 	} else if err != nil {
 		return nil, err
@@ -68,7 +65,7 @@ func (b *Cluster) readJournal(ctx context.Context, namespace string) (*journal, 
 func (j *journal) decode() (err error) {
 	if j.entries, err = history.DecodeJournal(j.BinaryData); err != nil {
 		return api.Errorf(api.Internal, "ConfigMap %s/%s is not a journal of changes: %v; delete it to start a new one",
-			j.Namespace, journalName, err)
+			j.Namespace, history.JournalName, err)
 	}
 	j.entries = slices.DeleteFunc(j.entries, func(e history.Entry) bool { return !mayHold(j.Namespace, e) })
 	return nil
@@ -110,11 +107,11 @@ func (b *Cluster) updateJournal(ctx context.Context, namespace string, edit func
 		r := restclient.Request{Method: http.MethodPost, Path: configMaps(namespace), Body: j}
 		if j.ResourceVersion != "" {
 			r.Method = http.MethodPut
-			r.Path += "/" + journalName
+			r.Path += "/" + history.JournalName
 		}
 		if err := b.kube.Do(ctx, r, nil); !api.HasCode(err, api.Conflict) {
 			return err
 		}
 	}
-	return fmt.Errorf("other clients keep changing ConfigMap %s/%s", namespace, journalName)
+	return fmt.Errorf("other clients keep changing ConfigMap %s/%s", namespace, history.JournalName)
 }

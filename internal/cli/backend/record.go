@@ -48,7 +48,7 @@ func (b *Cluster) record(ctx context.Context, r api.ApplyRequest, p *plan, done 
 		j.entries = slices.Insert(j.entries, 0, e)
 	}
 
-	namespace := centralJournal
+	namespace := history.CentralJournal
 	if p.undo != nil {
 		namespace = p.undo.journal
 	}
@@ -64,7 +64,7 @@ func (b *Cluster) record(ctx context.Context, r api.ApplyRequest, p *plan, done 
 	}
 
 	undo := command.UndoByNumber(e.Number)
-	if namespace != centralJournal {
+	if namespace != history.CentralJournal {
 		undo = undo.In(namespace)
 	}
 	result.Change = e.Number

@@ -100,11 +100,11 @@ func (b *Cluster) FullNumber(ctx context.Context, short string) (uint64, error) 
 func (b *Cluster) readableJournals(ctx context.Context) ([]*journal, error) {
 	// An administrator's history includes the changes of teams. Other users may not list those.
 	var all struct{ Items []*journal }
-	named := url.Values{"fieldSelector": {"metadata.name=" + journalName}}
+	named := url.Values{"fieldSelector": {"metadata.name=" + history.JournalName}}
 	_ = b.kube.Do(ctx, restclient.Request{Path: "/api/v1/configmaps", Query: named}, &all)
-	journals := slices.DeleteFunc(all.Items, func(j *journal) bool { return j.Name != journalName || j.decode() != nil })
+	journals := slices.DeleteFunc(all.Items, func(j *journal) bool { return j.Name != history.JournalName || j.decode() != nil })
 
-	for _, namespace := range []string{centralJournal, b.ownJournal()} {
+	for _, namespace := range []string{history.CentralJournal, b.ownJournal()} {
 		j, err := b.readJournal(ctx, namespace)
 		if err == nil {
 			journals = append(journals, j)

@@ -48,7 +48,7 @@ func TestShortNumberSelectsNoOtherChange(t *testing.T) {
 		for i := range uint64(maxEntries) {
 			numbers = append(numbers, old+period-maxEntries+i)
 		}
-		c.addEntries(centralJournal, numbers...)
+		c.addEntries(history.CentralJournal, numbers...)
 
 		// The next number would be old+period.
 		if got := c.apply(api.ApplyRequest{Files: files(dbPolicy("db", "api", ""))}).Change; got != old+period+1 {
@@ -60,10 +60,10 @@ func TestShortNumberSelectsNoOtherChange(t *testing.T) {
 		c.wantRefusal(undoing(old), "change "+short+" is not known")
 	})
 
-	for _, namespace := range []string{centralJournal, "default", "shop"} {
+	for _, namespace := range []string{history.CentralJournal, "default", "shop"} {
 		t.Run("with a twin in "+namespace, func(t *testing.T) {
 			c := newCluster(t)
-			c.addEntries(centralJournal, old)
+			c.addEntries(history.CentralJournal, old)
 			c.addEntries(namespace, old+period)
 			_, err := c.backend.FullNumber(t.Context(), short)
 			if !api.HasCode(err, api.Conflict) || !strings.Contains(err.Error(), fmt.Sprint(uint64(old+period))) {

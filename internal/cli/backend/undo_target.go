@@ -26,7 +26,7 @@ func (b *Cluster) ownJournal() string {
 
 // findJournal returns the first journal that the user can read and that has a matching entry, or else an empty one.
 func (b *Cluster) findJournal(ctx context.Context, matches func(history.Entry) bool) (*journal, error) {
-	for _, namespace := range []string{centralJournal, b.ownJournal()} {
+	for _, namespace := range []string{history.CentralJournal, b.ownJournal()} {
 		j, err := b.readJournal(ctx, namespace)
 		if api.HasCode(err, api.Denied) {
 			continue
@@ -44,7 +44,7 @@ func (b *Cluster) findCommand(ctx context.Context, n uint64) (*cause, *joinedHis
 	switch {
 	case n < history.FirstObjectChange:
 		g, _ := b.daemon.Generation(ctx, n) // the daemon reports an unknown one when it gets the request
-		for _, c := range b.commandsIn(ctx, centralJournal) {
+		for _, c := range b.commandsIn(ctx, history.CentralJournal) {
 			if c.made(n, g.Time) {
 				return c, nil, nil
 			}
@@ -136,7 +136,7 @@ func (b *Cluster) observedTarget(ctx context.Context, h *joinedHistory, n uint64
 	if err != nil {
 		return nil, err
 	}
-	return targetIn(centralJournal, entries, n, anyEntry)
+	return targetIn(history.CentralJournal, entries, n, anyEntry)
 }
 
 // observedSince returns a history of objects in the selected namespace, back to change n. The daemon keeps only the

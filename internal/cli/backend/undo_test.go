@@ -165,7 +165,7 @@ func TestUndoByTeam(t *testing.T) {
 	c.client = api.NewClientWithTransport("test",
 		New(c.backend.kube, deniedTunnel{}, Options{Scope: shop, DefaultNamespace: shop, Warn: t.Logf, Now: time.Now}))
 	c.setFailure(func(r *http.Request) int {
-		if strings.HasPrefix(r.URL.Path, configMaps(centralJournal)) {
+		if strings.HasPrefix(r.URL.Path, configMaps(history.CentralJournal)) {
 			return http.StatusForbidden
 		}
 		return 0
