@@ -108,10 +108,11 @@ func (a *app) protectSteps(list []api.ServiceExposure, isNamed bool) (steps []ne
 		add(stepNarrow, protect)
 		return steps
 	}
-	if slices.ContainsFunc(list, func(s api.ServiceExposure) bool { return s.Lookups == nil }) {
+	isTeam := a.Backend != nil && a.Backend.IsTeam() // the next two steps need the daemons
+	if !isTeam && slices.ContainsFunc(list, func(s api.ServiceExposure) bool { return s.Lookups == nil }) {
 		add(stepLookups, protect.Flag("--lookups"))
 	}
-	if slices.ContainsFunc(list, func(s api.ServiceExposure) bool { return s.OpenToNode }) {
+	if !isTeam && slices.ContainsFunc(list, func(s api.ServiceExposure) bool { return s.OpenToNode }) {
 		add(stepCloseNode, protect.Flag("--close-node"))
 	}
 	if !isNamed && len(list) > 0 {
