@@ -312,7 +312,11 @@ func (g *generator) heedQuarantine(take func(steps ...string), d dice) {
 
 func (p *player) showAlert(args []string) {
 	n, _ := parsePorts(args[0])
-	if list := filter(p.terminal.alerts(), func(a alert) bool { return a.Kind == "denied" }); len(list) > 0 {
+	list := filter(p.terminal.alerts(), func(a alert) bool { return a.Kind == "denied" })
+	if p.witness != nil { // two releases have to show the same alert, but the order of concurrent calls varies
+		slices.SortStableFunc(list, func(a, b alert) int { return strings.Compare(a.call(), b.call()) })
+	}
+	if len(list) > 0 {
 		p.run([]string{"alerts", "show", list[len(list)-1-n%len(list)].ID}, false)
 	}
 }

@@ -2,6 +2,7 @@ package story
 
 import (
 	"encoding/json"
+	"fmt"
 	"slices"
 	"strings"
 )
@@ -103,6 +104,16 @@ func (k *checker) namesAreNoBogons(t *turn) {
 type alert struct {
 	ID, Kind string
 	text     string
+}
+
+// call returns the ends and the port of the call that an alert is about.
+func (a alert) call() string {
+	var x struct {
+		Client, Server struct{ Service string }
+		Port           int
+	}
+	must(json.Unmarshal([]byte(a.text), &x))
+	return fmt.Sprint(x)
 }
 
 func (h *host) alerts() (out []alert) {
