@@ -72,8 +72,12 @@ func (w *Watcher) report(ctx context.Context, s *state.State, found []finding, l
 		groups[r.Alert.Name] = append(groups[r.Alert.Name], f)
 	}
 
+	var renames []string
 	for _, name := range slices.Sorted(maps.Keys(groups)) {
 		a := w.alertOf(ctx, s, open[name], groups[name])
+		if open[name].Kind == kindRenamed {
+			renames = append(renames, a.Reason+"; "+a.Advice)
+		}
 		essence := essenceOf(a)
 		isListed := slices.ContainsFunc(listed, func(o alert.Alert) bool { return o.Details.Episode == name })
 
@@ -83,7 +87,19 @@ func (w *Watcher) report(ctx context.Context, s *state.State, found []finding, l
 		}
 		w.sent[name] = essence
 	}
+	w.warn(renames)
 	return w.closeEnded(open, listed) || len(open) > 0
+}
+
+// warn replaces the warnings of status. Each has the key of its position, so that the surplus ones can be cleared.
+func (w *Watcher) warn(texts []string) {
+	for i := len(texts); i < w.warnings; i++ {
+		w.env.Health.Warn(fmt.Sprint("rename ", i), "")
+	}
+	for i, text := range texts {
+		w.env.Health.Warn(fmt.Sprint("rename ", i), text)
+	}
+	w.warnings = len(texts)
 }
 
 // essenceOf returns a text that changes if an alert has to be sent again.

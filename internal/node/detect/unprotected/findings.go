@@ -40,6 +40,15 @@ type finding struct {
 	rename *state.Rename // for kindRenamed
 }
 
+// isOpenedBy reports whether a policy, which may be nil, allows everything in a direction that a finding has lost.
+func (f finding) isOpenedBy(p *policy.Policy) bool {
+	if p == nil || f.quarantine != "" {
+		return false
+	}
+	set, err := policy.NewSet(*p)
+	return err == nil && slices.ContainsFunc(f.workloads, func(w *identity.Workload) bool { return openedBy(set, w)&f.lost != 0 })
+}
+
 // findings returns the differences that have lasted, sorted. waiting reports whether there are others.
 func (w *Watcher) findings(ctx context.Context, s *state.State, running members) (found []finding, waiting bool) {
 	ctx, cancel := context.WithTimeout(ctx, journalWait)

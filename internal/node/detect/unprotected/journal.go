@@ -74,8 +74,9 @@ func (w *Watcher) lowers(m api.ModeEdit, r record, x *identity.Workload) bool {
 // takenBy returns the parts that the edit of a policy takes from a workload, if no other policy gives them.
 func takenBy(edit api.PolicyText, r record, x *identity.Workload) (taken parts) {
 	before, after := setOf(edit, edit.Before), setOf(edit, edit.After)
+	taken = openedBy(after, x) &^ openedBy(before, x)
 	if l := after.Lookups(x); len(l.Policies) > 0 && !l.Restricted() { // one list can allow every name
-		taken = lookups
+		taken |= lookups
 	}
 	if len(r.Policies) < maxPolicies && !slices.Contains(r.Policies, policy.Key(edit.PolicyName).String()) {
 		return taken

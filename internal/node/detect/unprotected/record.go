@@ -58,7 +58,21 @@ func partsBy(set *policy.Set, w *identity.Workload) (p parts) {
 			p |= 1 << i
 		}
 	}
-	return p
+	return p &^ openedBy(set, w)
+}
+
+// openedBy returns the directions of a workload in which a rule allows everything, so that their isolation denies nothing.
+// A rule that expires, such as that of a trial, does not count.
+func openedBy(set *policy.Set, w *identity.Workload) (opened parts) {
+	allowsAll := func(r policy.Rule) bool {
+		return r.Action == policy.ActionAllow && len(r.Peers)+len(r.Ports) == 0 && r.Expires.IsZero()
+	}
+	for d, part := range map[policy.Direction]parts{policy.Ingress: ingress, policy.Egress: egress} {
+		if slices.ContainsFunc(set.About(w, d), func(p *policy.Policy) bool { return slices.ContainsFunc(p.Rules(d), allowsAll) }) {
+			opened |= part
+		}
+	}
+	return opened
 }
 
 // protection is what all workloads of a subject have in common.

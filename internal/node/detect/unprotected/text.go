@@ -8,7 +8,10 @@ import (
 	"strings"
 	"time"
 
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
 	"github.com/bulkhead-firewall/bulkhead/alert"
+	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/directory"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
@@ -41,10 +44,13 @@ func (w *Watcher) alertOf(ctx context.Context, s *state.State, e episode, group 
 		a.Reason = fmt.Sprintf("all other services of %s are enforced, but no policy restricts the new %s", e.Scope, namesOf(words, group))
 		a.Advice = "protect it: " + suggest(&a, protecting(words, group)) + "; if it is meant to be open, acknowledge this alert"
 	default:
-		a.Reason = w.describeLoss(words, group)
+		a.Reason = w.describeLoss(s, words, group)
 		list, label := w.restoring(ctx, s, words, group), "restore it: "
 		if slices.ContainsFunc(list, func(x advice.Advice) bool { return x.Purpose == advice.Protect }) {
 			label = "restore the missing policies from their source, or write new ones: "
+			if len(w.mismatches(s, group)) > 0 {
+				label = "restore the labels or the selectors in their source; to keep the new labels, write policies for them: "
+			}
 		}
 		a.Advice = label + suggest(&a, list) + "; to accept the new state, acknowledge this alert"
 	}
@@ -73,8 +79,8 @@ func namesOf(words directory.Words, group []finding) string {
 }
 
 // describeLoss names what each service has lost, and the causes.
-func (w *Watcher) describeLoss(words directory.Words, group []finding) string {
-	var kinds, sentences, authors, policies []string
+func (w *Watcher) describeLoss(s *state.State, words directory.Words, group []finding) string {
+	var kinds, sentences, authors, policies, opening []string
 	byKind := map[string][]finding{}
 	for _, f := range group {
 		text := lossText(words, f)
@@ -90,6 +96,11 @@ func (w *Watcher) describeLoss(words directory.Words, group []finding) string {
 		if f.lost&^f.now.written != 0 {
 			policies = append(policies, w.records[f.subject].Policies...)
 		}
+		for _, p := range s.Policies.Set.Applying(f.workloads[0]) {
+			if f.isOpenedBy(p) {
+				opening = append(opening, p.Key().String())
+			}
+		}
 	}
 
 	for _, text := range kinds {
@@ -98,11 +109,35 @@ func (w *Watcher) describeLoss(words directory.Words, group []finding) string {
 	if len(policies) > 0 {
 		sentences = append(sentences, "that came from "+count.List(ordered.Union(policies), maxNamed))
 	}
+	if list := w.mismatches(s, group); len(list) > 0 {
+		sentences = append(sentences, "the labels no longer match "+count.List(list, maxNamed))
+	}
+	if len(opening) > 0 {
+		sentences = append(sentences, "a rule of "+count.List(ordered.Union(opening), maxNamed)+" allows everything")
+	}
 	author := "no command of Bulkhead declared this"
 	if len(authors) > 0 {
 		author += ", and it was done by " + count.List(ordered.Union(authors), maxNamed)
 	}
 	return strings.Join(append(sentences, author), "; ")
+}
+
+// mismatches describes the policies that have protected the services of a loss, and that still exist but no longer select them.
+func (w *Watcher) mismatches(s *state.State, group []finding) (list []string) {
+	byName := map[string]*policy.Policy{}
+	for _, p := range s.Policies.Set.Policies() {
+		byName[p.Key().String()] = p
+	}
+	for _, f := range group {
+		for _, name := range w.records[f.subject].Policies {
+			p := byName[name]
+			isLeftOut := func(x *identity.Workload) bool { return !slices.Contains(s.Policies.Set.Applying(x), p) }
+			if p != nil && f.lost&^f.now.written != 0 && slices.ContainsFunc(f.workloads, isLeftOut) {
+				list = append(list, fmt.Sprintf("%s (%s)", name, metav1.FormatLabelSelector(&p.Spec.PodSelector)))
+			}
+		}
+	}
+	return ordered.Union(list)
 }
 
 func lossText(words directory.Words, f finding) string {

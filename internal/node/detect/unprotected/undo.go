@@ -84,8 +84,10 @@ func (l loss) split(c api.ObjectChange) (part edits, namespaces []string, others
 	for _, e := range c.Policies {
 		before := setOf(api.PolicyText{PolicyName: e.PolicyName}, e.Before)
 		applies := func(x *identity.Workload) bool { return len(before.Applying(x)) > 0 }
+		current := l.state.Policies.Set.Find(policy.Key(e.PolicyName))
 		isPart := slices.ContainsFunc(l.findings, func(f finding) bool {
-			return slices.ContainsFunc(f.workloads, applies) && (e.Removed || f.isCausedBy(edits{policies: []api.PolicyEdit{e}}))
+			concerns := slices.ContainsFunc(f.workloads, applies) || f.isOpenedBy(current)
+			return concerns && (e.Removed || f.isCausedBy(edits{policies: []api.PolicyEdit{e}}))
 		})
 
 		switch {

@@ -58,6 +58,8 @@ type Watcher struct {
 	settled *state.State // the last state in which nothing was lacking
 	lapses  map[subject]*lapse
 	sent    map[string]string // the essence of each open alert that this daemon has sent, by episode
+
+	warnings int // the number of those in status
 }
 
 // Hooks are the calls into the components that have the alerts and the Kubernetes API.

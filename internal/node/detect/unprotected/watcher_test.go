@@ -24,6 +24,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/config"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/env"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/fanout"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/health"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/ledger"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/policytext"
 	"github.com/bulkhead-firewall/bulkhead/policy"
@@ -35,6 +36,7 @@ type rig struct {
 	*node.Node
 	cfg     config.Config
 	watcher *unprotected.Watcher
+	health  *health.Status
 	now     time.Time
 	alerts  []alert.Alert
 	journal []history.Entry
@@ -85,6 +87,8 @@ func (r *rig) start() {
 	hub := fanout.New(r.cfg.Node, nil)
 	hub.Connect(r)
 	e := env.Env{Config: &r.cfg, Log: slog.New(slog.DiscardHandler), Now: func() time.Time { return r.now }, Store: r.Store, Index: r.Index, Alerts: r, Hub: hub}
+	r.health = health.New(e.Log)
+	e.Health = r.health
 	if r.cfg.Cluster != nil {
 		r.ledger = ledger.New(r.Store, hub, e.Log, e.Now)
 		e.Ledger = r.ledger
@@ -317,6 +321,39 @@ func TestOneCauseHasOneAlert(t *testing.T) {
 	r.expect("ops/api, shop/db, shop/web lost")
 }
 
+func TestChangedLabelIsNamed(t *testing.T) {
+	r := newRig(t, inKubernetes)
+	r.run("shop/db")
+	r.object("shop/db", "podSelector: {matchLabels: {app: db}}, policyTypes: [Ingress]")
+	r.label("shop", enforce)
+	r.expect()
+
+	relabeled := *r.Index.View().Workload("shop/db")
+	relabeled.Labels = identity.Labels{"app": "redis"}
+	r.Index.Upsert(relabeled)
+	r.expect("the labels no longer match Policy shop/db (app=db)", "restore the labels")
+}
+
+func TestRuleThatAllowsEverything(t *testing.T) {
+	const selectsDB = "podSelector: {matchLabels: {app: db}}, "
+	r := newCluster(t)
+	r.object("shop/open", selectsDB+"ingress: [{ports: [{port: 5432}]}]")
+	r.expect()
+	r.object("shop/open", "")
+	r.expect()
+
+	r.object("shop/open", selectsDB+"ingress: [{}]")
+	r.expect("high: shop/db lost the isolation of ingress", "Policy shop/open allows everything", "restore it: bulkhead undo 4;")
+	r.object("shop/open", "")
+	r.expect()
+
+	text := "{apiVersion: bulkhead.dev/v1alpha1, kind: Policy, metadata: {name: open}, spec: {" + selectsDB + "ingress: [{}]}}"
+	name := api.PolicyName{Kind: policy.KindPolicy, Namespace: "shop", Name: "open"}
+	r.journal = []history.Entry{{Time: r.now, Policies: []api.PolicyText{{PolicyName: name, After: text}}}}
+	r.object("shop/open", selectsDB+"ingress: [{}]")
+	r.expect()
+}
+
 func TestPluginDeclaresLoss(t *testing.T) {
 	for _, tt := range []struct {
 		name string
@@ -463,9 +500,16 @@ func TestRenames(t *testing.T) {
 			}
 
 			if tt.want != "" {
-				r.ack(r.expect("high", tt.want).ID)
+				a := r.expect("high", tt.want)
+				if warnings, _ := r.health.Problems(); len(warnings) != 1 || !strings.Contains(warnings[0].Text, tt.want) {
+					t.Errorf("got the warnings %+v, want one with %q", warnings, tt.want)
+				}
+				r.ack(a.ID)
 			}
 			r.expect()
+			if warnings, _ := r.health.Problems(); len(warnings) > 0 {
+				t.Errorf("got the warnings %+v, want none", warnings)
+			}
 		})
 	}
 }
