@@ -201,11 +201,13 @@ func (p *player) excuseProtect(c *command, mayHaveChanged func(call) bool) {
 // excuseBlockedNames lets a new list of lookups omit a name whose call was tried and is denied, because that name may be
 // an attacker's.
 func (p *player) excuseBlockedNames(t *turn) {
-	maps.DeleteFunc(p.observed, func(x call, _ bool) bool {
-		connection := call{x.client, x.server, outsidePort}
-		isBlocked := p.wasTried(connection) && t.before.verdicts[connection].passes == no
-		return t.command.has("--lookups") && x.port == lookup && isBlocked && t.after.verdicts[x].passes == no
-	})
+	maps.DeleteFunc(p.observed, func(x call, _ bool) bool { return p.omitsBlockedName(t, x) })
+}
+
+func (p *player) omitsBlockedName(t *turn, x call) bool {
+	connection := call{x.client, x.server, outsidePort}
+	isBlocked := p.wasTried(connection) && t.before.verdicts[connection].passes == no
+	return t.command.has("--lookups") && x.port == lookup && isBlocked && t.after.verdicts[x].passes == no
 }
 
 // liftsDenial reports whether a step of protect says that it lifts the denial of a call. For a user who has denied the

@@ -211,7 +211,8 @@ func (f following) undoes() {
 func (f following) keepsLearnedCalls() {
 	for _, x := range sortedCalls(f.a.learned) {
 		before, after := f.t.before.verdicts[x], f.t.after.verdicts[x]
-		f.want("blocks-"+f.kindOf(x), before.passes != yes || after.passes != no, "%v passed, and now gets %v", x, after)
+		isKept := before.passes != yes || after.passes != no || f.omitsBlockedName(f.t, x)
+		f.want("blocks-"+f.kindOf(x), isKept, "%v passed, and now gets %v", x, after)
 	}
 }
 
