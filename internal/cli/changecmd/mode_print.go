@@ -23,7 +23,7 @@ func PrintModes(v cli.View, list []ModeRow) {
 	var rows [][]string
 	for _, m := range list {
 		if !m.Unlisted {
-			name := cmp.Or(m.DisplayName, v.Name(cli.ServiceName(m.ServiceMode)), "(new services)")
+			name := cmp.Or(m.DisplayName, v.Name(cli.ServiceName(m.ServiceMode)), "(default)")
 			isolated := strings.Join(m.Isolated, ",")
 			warnings := v.Invoked(strings.Join(m.Warnings, "; "))
 			rows = append(rows, []string{name, m.Mode, isolated, strconv.Itoa(m.Workloads), origin(m.ServiceMode), warnings})

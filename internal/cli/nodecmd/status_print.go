@@ -64,6 +64,7 @@ func printSummary(v cli.View, r *StatusResult) {
 	}
 	list("Restricted only in part", r.Summary.Partial)
 	list("Open to every "+v.Pod()+" or address, on some or all ports", r.Summary.Open)
+	list("Counted, but not running now", r.Summary.Stopped)
 	list("Not counted, because no policy applies on the host network", r.Summary.LeftOut)
 
 	if n, list := r.notice(noticeUnconfirmed); n > 0 {

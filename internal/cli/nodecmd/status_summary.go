@@ -21,6 +21,7 @@ type summary struct {
 	Partial []string `json:"partial,omitempty"` // their rules block some calls, but they do not count as enforced
 	Open    []string `json:"open,omitempty"`    // every pod or every address can call some port; omitted while nothing is enforced
 	LeftOut []string `json:"leftOut,omitempty"` // they use the host network, and are not among Services
+	Stopped []string `json:"stopped,omitempty"` // they are among Services, but do not run; omitted if all services or none are enforced
 }
 
 // summarize returns nil if the daemon does not have the facts, such as one of an earlier release.
@@ -42,7 +43,10 @@ func (a *app) summarize(ctx context.Context, s api.Status) *summary {
 		sum.add(m)
 	}
 	if sum.Enforced+len(sum.Partial) == 0 { // the first line says it all
-		sum.Open, sum.LeftOut = nil, nil
+		sum.Open, sum.LeftOut, sum.Stopped = nil, nil, nil
+	}
+	if sum.Enforced == sum.Services {
+		sum.Stopped = nil
 	}
 	return &sum
 }
@@ -56,6 +60,9 @@ func (s *summary) add(m api.ServiceMode) {
 	}
 
 	s.Services++
+	if m.Protection.Status == "" {
+		s.Stopped = append(s.Stopped, m.Service)
+	}
 	switch {
 	case rollout.IsEnforced(m):
 		s.Enforced++
