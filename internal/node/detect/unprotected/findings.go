@@ -97,6 +97,10 @@ func (w *Watcher) findings(ctx context.Context, s *state.State, running members)
 				w.accept(sub, r.Parts&^declared)
 				f.lost &^= declared
 			}
+			if r = w.records[sub]; f.lost&^f.now.written&^r.Missing != 0 {
+				r.Missing |= f.lost &^ f.now.written
+				w.put(sub, r)
+			}
 		}
 		if f.scope = scopeOf(s, sub); f.kind != kindLost || f.lost != 0 {
 			found = append(found, f)

@@ -39,7 +39,7 @@ func (w *Watcher) declaredByPlugin(ctx context.Context, read journals, r record,
 			// A team can write anything into its journal, but change only its own policies.
 			isCentral := namespace == history.CentralJournal
 			if isCentral && slices.ContainsFunc(e.Modes, func(m api.ModeEdit) bool { return w.lowers(m, r, x) }) {
-				return r.Parts
+				taken |= r.Parts &^ r.Missing
 			}
 			for _, edit := range e.Writes() {
 				if edit.Namespace == x.Namespace || isCentral && edit.Namespace == "" {

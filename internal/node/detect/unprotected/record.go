@@ -117,6 +117,10 @@ type record struct {
 	ModeFrom string    `json:"modeFrom,omitempty"` // as in api.ModeOrigin
 	Until    time.Time `json:"until,omitzero"`     // the end of a quarantine
 
+	// Missing has the parts whose loss from the policies was reported. A command that lowers the mode afterwards, as
+	// protect does to try new policies, does not declare that loss.
+	Missing parts `json:"missing,omitempty"`
+
 	Stray    bool `json:"stray,omitempty"`    // it began unrestricted beside services that were all enforced
 	Accepted bool `json:"accepted,omitempty"` // a user has acknowledged that it is unrestricted
 

@@ -112,6 +112,9 @@ func (w *Watcher) follow(c change) {
 		taken := before.written &^ after.written
 		if after.mode < before.mode {
 			taken = r.Parts
+			if c.declared {
+				taken &^= r.Missing
+			}
 		}
 		if c.declared && r.Parts&taken != 0 {
 			w.accept(sub, r.Parts&^taken)
@@ -124,7 +127,7 @@ func (w *Watcher) follow(c change) {
 // accept lowers a record.
 func (w *Watcher) accept(sub subject, remaining parts) {
 	r := w.records[sub]
-	r.Parts, r.Since = remaining, w.env.Now()
+	r.Parts, r.Missing, r.Since = remaining, r.Missing&remaining, w.env.Now()
 	w.put(sub, r)
 }
 
@@ -178,7 +181,7 @@ func (w *Watcher) isOpenElsewhere(s *state.State, sub subject) bool {
 
 // describe returns the record of a service that lacks nothing.
 func describe(s *state.State, w *identity.Workload, r record, active parts) record {
-	r.Parts, r.Policies, r.ModeFrom = active, nil, ""
+	r.Parts, r.Missing, r.Policies, r.ModeFrom = active, 0, nil, ""
 	if active != 0 {
 		r.Policies = providers(s.Policies.Set, w)
 		r.ModeFrom = s.Modes.Origin(w.Service).Source
@@ -196,7 +199,7 @@ func (w *Watcher) raise(sub subject, r record, now time.Time) {
 		delete(w.lapses, sub)
 	}
 	isSame := r.Parts == old.Parts && r.ModeFrom == old.ModeFrom && r.Stray == old.Stray && r.Until.Equal(old.Until) &&
-		slices.Equal(r.Policies, old.Policies)
+		r.Missing == old.Missing && slices.Equal(r.Policies, old.Policies)
 	if !known || !isSame || recovers {
 		r.Since = now
 	} else if now.Before(old.Written.Add(renewEvery)) {

@@ -22,7 +22,7 @@ type loss struct {
 // undoing returns the commands that revert the changes behind a loss. It returns nil unless they restore all of it and revert
 // nothing else. Permissions return before the isolation, so that no call breaks between two commands.
 func (w *Watcher) undoing(ctx context.Context, l loss) []advice.Advice {
-	if len(l.findings) == 0 {
+	if len(l.findings) == 0 || len(l.findings) <= maxNamed && !slices.ContainsFunc(l.findings, l.needsUndo) {
 		return nil
 	}
 	began := slices.MinFunc(l.findings, func(a, b finding) int { return a.began.Compare(b.began) }).began
@@ -61,6 +61,20 @@ func (w *Watcher) undoing(ctx context.Context, l loss) []advice.Advice {
 		}
 	}
 	return append(permissions, causes...)
+}
+
+// needsUndo is false for a service that has lost only its mode, to a value that was written. Its author may be a controller
+// that owns the value, which undo would refuse to change.
+func (l loss) needsUndo(f finding) bool {
+	setsMode := func(e api.ModeEdit) bool { return e.Mode != "" }
+	keepsAnnotation := func(e api.PolicyEdit) bool {
+		p := l.state.Policies.Set.Find(policy.Key(e.PolicyName))
+		return p != nil && p.Annotations[policy.WorkloadModeAnnotation] != ""
+	}
+	writesMode := func(c cause) bool {
+		return slices.ContainsFunc(c.modes, setsMode) || slices.ContainsFunc(c.policies, keepsAnnotation)
+	}
+	return f.lost&^f.now.written != 0 || !slices.ContainsFunc(f.causes, writesMode)
 }
 
 // edits are those of a change of objects.

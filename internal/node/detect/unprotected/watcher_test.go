@@ -332,6 +332,42 @@ func TestChangedLabelIsNamed(t *testing.T) {
 	relabeled.Labels = identity.Labels{"app": "redis"}
 	r.Index.Upsert(relabeled)
 	r.expect("the labels no longer match Policy shop/db (app=db)", "restore the labels")
+
+	// protect tries a new policy in mode alert, which restores nothing yet.
+	trial := api.ModeLabel{Namespace: "shop", Service: "db", Mode: "alert"}
+	r.journal = []history.Entry{{Time: r.now, Modes: []api.ModeEdit{{ModeLabel: trial}}}}
+	r.label("shop", map[string]string{"": "enforce", "db": "alert"})
+	r.object("shop/redis", "podSelector: {matchLabels: {app: redis}}, policyTypes: [Ingress]")
+	r.expect("shop/db lost mode enforce (now alert)")
+	r.label("shop", enforce)
+	r.expect()
+
+	// The earlier loss does not outlast its repair.
+	r.journal = []history.Entry{{Time: r.now, Modes: []api.ModeEdit{{ModeLabel: trial}}}}
+	r.label("shop", map[string]string{"": "enforce", "db": "alert"})
+	r.expect()
+}
+
+func TestTrialOfNewPolicyEndsNoLoss(t *testing.T) {
+	r := newRig(t)
+	r.run("shop/db")
+	closed := strings.Replace(shopPolicy, ", annotations: {bulkhead.dev/workload-mode: enforce}", "", 1)
+	r.write(closed)
+	r.apply(api.ApplyRequest{Mode: "enforce", Services: []string{"default/shop-db"}})
+	r.expect()
+	r.write("")
+	r.expect("lost the isolation of ingress")
+
+	r.apply(api.ApplyRequest{Mode: "alert", Files: []api.File{{Name: "shop.yaml", Data: closed}}, Services: []string{"default/shop-db"}})
+	r.expect("lost mode enforce (now alert)")
+	r.apply(api.ApplyRequest{Mode: "enforce", Services: []string{"default/shop-db"}})
+	r.expect()
+}
+
+func TestWrittenModeIsRestoredWithoutUndo(t *testing.T) {
+	r := newCluster(t)
+	r.label("shop", map[string]string{"": "alert"})
+	r.expect("restore it: bulkhead mode shop/db enforce && bulkhead mode shop/web enforce;")
 }
 
 func TestRuleThatAllowsEverything(t *testing.T) {
