@@ -2,14 +2,13 @@ package cni
 
 import (
 	"cmp"
-	"encoding/json"
-	"strings"
 	"time"
 
 	"github.com/containernetworking/cni/pkg/types"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/files/downtime"
+	"github.com/bulkhead-firewall/bulkhead/internal/naming"
 )
 
 // switchTimeout limits a call to a daemon that did not answer the emergency switch either.
@@ -52,7 +51,7 @@ func (c *Config) IsOpen() bool {
 // daemon is unavailable.
 func quarantineError(c *Config, req api.CNIRequest, cause error) error {
 	name := containerName(req)
-	if !downtime.Files(c.Socket).Quarantines().Cover(req.ContainerID, name) {
+	if !downtime.Files(c.Socket).Quarantines().Cover(req) {
 		return nil
 	}
 	return fail(types.ErrTryAgainLater, nil, "%s: %v", unavailableSentence(cause, c.Timeout), downtime.QuarantineRefusal(name))
@@ -60,10 +59,9 @@ func quarantineError(c *Config, req api.CNIRequest, cause error) error {
 
 // containerName returns a name that the attempts to start one container share, although a pod gets a new ID for each.
 func containerName(req api.CNIRequest) string {
-	var details struct{ Docker struct{ Name string } }
-	_ = json.Unmarshal(req.RuntimeConfig, &details) // other runtimes send none
+	docker, _ := naming.DockerContainer(req.RuntimeConfig) // other runtimes send none
 	shortID := req.ContainerID[:min(len(req.ContainerID), 12)]
-	name := cmp.Or(req.Args["K8S_POD_NAME"], strings.TrimPrefix(details.Docker.Name, "/"), shortID)
+	name := cmp.Or(req.Args["K8S_POD_NAME"], docker.Name, shortID)
 	if namespace := req.Args["K8S_POD_NAMESPACE"]; namespace != "" {
 		return namespace + "/" + name
 	}

@@ -207,7 +207,10 @@ func TestQuarantineOutlastsSwitchWithoutDaemon(t *testing.T) {
 	}
 	n.must(bad.reaches(cart.v4, 8080))
 	n.must(web.isDenied(cart.v4, 8080))
-	if list := n.files().Quarantines(); !list.Cover("new", "shop/web-2") || list.Cover(bad.id, "shop/bad-1") {
+	start := func(id, name string) api.CNIRequest {
+		return api.CNIRequest{ContainerID: id, Args: map[string]string{"K8S_POD_NAMESPACE": "shop", "K8S_POD_NAME": name}}
+	}
+	if list := n.files().Quarantines(); !list.Cover(start("new", "web-2")) || list.Cover(start(bad.id, "bad-1")) {
 		t.Errorf("the plugin reads %+v, want only the replicas of shop/web to wait", list)
 	}
 

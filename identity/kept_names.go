@@ -1,13 +1,17 @@
 package identity
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/naming"
+)
 
 // KeptService returns the service of a workload in the index, which is normally w.Service.
 //
-// In v0.4.0 and earlier, the name of a service included the parts that identify one run (see nameOfRun). If the index
+// In v0.4.0 and earlier, the name of a service included the parts that identify one run (see naming.NameOfRun). If the index
 // remembers the workload under such a name, the workload keeps it, so that its edges, decisions, mutes and modes still
-// apply. Later runs get the name without those parts (see lastingName). The same holds for a name that was stored before
-// the format of its tool was known (see generalName). A service that v0.5.0 merged is kept too; see [Workload.MergedService].
+// apply. Later runs get the name without those parts (see naming.LastingName). The same holds for a name that was stored before
+// the format of its tool was known (see naming.GeneralName). A service that v0.5.0 merged is kept too; see [Workload.MergedService].
 func (ix *Index) KeptService(w *Workload) Service {
 	if merged, kept := ix.keptMergedService(w); kept {
 		return merged
@@ -17,9 +21,9 @@ func (ix *Index) KeptService(w *Workload) Service {
 	}
 
 	// A container gets its general name as a label, which may then lengthen the name of its service. Policies select the label.
-	general := serviceNamed(w.Namespace, generalName(w.Name, Owner{}, w.Labels))
-	isLabel := func(r *Remembered) bool { return r.Successor != "" && hasLabelValue(general.Name, r.Labels) }
-	if w.Service.Name == lastingName(w.Name, Owner{}, w.Labels) && slices.ContainsFunc(ix.registry.in(w.Namespace), isLabel) {
+	general := serviceNamed(w.Namespace, naming.GeneralName(w.Name, naming.Owner{}, w.Labels))
+	isLabel := func(r *Remembered) bool { return r.Successor != "" && naming.HasLabelValue(general.Name, r.Labels) }
+	if w.Service.Name == naming.LastingName(w.Name, naming.Owner{}, w.Labels) && slices.ContainsFunc(ix.registry.in(w.Namespace), isLabel) {
 		return general
 	}
 	return w.Service
@@ -31,19 +35,19 @@ func (ix *Index) keptRunService(w *Workload) Service {
 		return w.Service
 	}
 	for _, owner := range possibleOwners(w) {
-		former := serviceNamed(w.Namespace, nameOfRun(w.Name, owner, w.Labels))
+		former := serviceNamed(w.Namespace, naming.NameOfRun(w.Name, owner, w.Labels))
 		if former == w.Service {
 			continue
 		}
 		r := ix.registry.of(former)
-		if r == nil || strip(numberSuffix, w.Service.Name) == former.Name { // see givenName
+		if r == nil || naming.Strip(naming.NumberSuffix, w.Service.Name) == former.Name { // see givenName
 			continue
 		}
 		// A service that was remembered without labels was named before the workload's labels were known. That name is not kept.
 		if len(r.Labels) == 0 && len(w.Labels) > 0 {
 			continue
 		}
-		if serviceNamed(w.Namespace, lastingName(w.Name, owner, w.Labels)) == w.Service {
+		if serviceNamed(w.Namespace, naming.LastingName(w.Name, owner, w.Labels)) == w.Service {
 			return former
 		}
 	}
@@ -56,10 +60,10 @@ func (ix *Index) keptLaunchService(w *Workload) Service {
 		return w.Service
 	}
 	for _, owner := range possibleOwners(w) {
-		former := serviceNamed(w.Namespace, generalName(w.Name, owner, w.Labels))
+		former := serviceNamed(w.Namespace, naming.GeneralName(w.Name, owner, w.Labels))
 		r := ix.registry.of(former)
 		wasKnown := r != nil && (len(r.Labels) > 0 || len(w.Labels) == 0) // see keptRunService
-		if former != w.Service && wasKnown && serviceNamed(w.Namespace, lastingName(w.Name, owner, w.Labels)) == w.Service {
+		if former != w.Service && wasKnown && serviceNamed(w.Namespace, naming.LastingName(w.Name, owner, w.Labels)) == w.Service {
 			return former
 		}
 	}
@@ -72,7 +76,7 @@ func (r *Remembered) findSuccessor() {
 	if r.Successor != "" || r.Labels[ServiceNameLabel] != "" {
 		return
 	}
-	if job := (launch{pod: r.Name, labels: r.Labels, general: r.Name}).job(); job != r.Name {
+	if job := naming.Job(r.Name, naming.Owner{}, r.Labels, r.Name); job != r.Name {
 		r.Successor = job
 	}
 }
@@ -80,14 +84,14 @@ func (r *Remembered) findSuccessor() {
 // possibleOwners guesses the owner of a workload, which Workload does not record. The name of a custom controller is a
 // prefix of its pods' names, so each prefix that ends at a hyphen is a candidate, as is the whole name. The last
 // candidate is the zero Owner, which suffices for built-in controllers because their labels identify them.
-func possibleOwners(w *Workload) []Owner {
-	var out []Owner
+func possibleOwners(w *Workload) []naming.Owner {
+	var out []naming.Owner
 	if w.Operated {
 		for end := 1; end <= len(w.Name); end++ {
 			if end == len(w.Name) || w.Name[end] == '-' {
-				out = append(out, Owner{Name: w.Name[:end]})
+				out = append(out, naming.Owner{Name: w.Name[:end]})
 			}
 		}
 	}
-	return append(out, Owner{})
+	return append(out, naming.Owner{})
 }

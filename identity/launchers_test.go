@@ -6,6 +6,8 @@ import (
 	"net/netip"
 	"strings"
 	"testing"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/naming"
 )
 
 var (
@@ -19,7 +21,7 @@ var (
 // hashed gives a container the name that newer runners of Gitea derive from its parts.
 func hashed(k kind, suffix string) kind {
 	shorten := func(name string) string {
-		return fmt.Sprintf("%s-%x", strings.Trim(name[:min(len(name), giteaCut)], "-"), sha256.Sum256([]byte(name)))
+		return fmt.Sprintf("%s-%x", strings.Trim(name[:min(len(name), runnersCut)], "-"), sha256.Sum256([]byte(name)))
 	}
 	return func(run int) (string, Owner, Labels) {
 		name, owner, l := k(run)
@@ -38,8 +40,8 @@ var launched = []entry{
 	{kind: jobOf("db-2-RUN", "", "1.2.3-postsync-1798849500", "v1.10.0-postsync-1798853100", "2.0.0-r-syncfail-1798860300"), service: "db-2"},
 	{kind: podOf("check-RUN", "", "", hookRuns...), service: "check"},
 	{kind: podOf("deploy-RUN-main-1837465020", "deploy-RUN", "workflows.argoproj.io/workflow=deploy-RUN", "7", "8", "123"), service: "deploy"},
-	{kind: podOf("build-RUN-fetch-pod", "build-RUN-fetch", pipelineRunLabel+"=build-RUN", "7", "8", "123"), service: "build-fetch"},
-	{kind: podOf("integrationRUNRUN-verify-pod", "integrationRUNRUN-verify", pipelineRunLabel+"=integration-x7k2p tekton.dev/pipelineTask=verify",
+	{kind: podOf("build-RUN-fetch-pod", "build-RUN-fetch", naming.PipelineRunLabel+"=build-RUN", "7", "8", "123"), service: "build-fetch"},
+	{kind: podOf("integrationRUNRUN-verify-pod", "integrationRUNRUN-verify", naming.PipelineRunLabel+"=integration-x7k2p tekton.dev/pipelineTask=verify",
 		hexRuns...), service: "integration-verify"},
 	{kind: podOf("runner-zxwgkjap-project-12-concurrent-RUN-build", "", gitLabJob, slotRuns...), service: "gitlab-project-12-build"},
 	{kind: podOf("runner-t1-abcd-project-40012-concurrent-RUN-postgres-0", "", gitLabJob, slotRuns...), service: "gitlab-project-40012-postgres"},
@@ -84,7 +86,7 @@ func TestLastingNamesDoNotChange(t *testing.T) {
 		{kind: jobOf("migrate--presync-1798849500", ""), service: "migrate--presync"},
 		{kind: cronJob("tenant-1234567-sync", ""), service: "tenant-1234567-sync"},
 		{kind: podOf("flow-RUN-main-1837465020", "flow-RUN", "workflows.argoproj.io/workflow=flow-RUN", hookRuns...), service: "flow-presync"},
-		{kind: podOf("deploy-prod-fetch-pod", "deploy-prod-fetch", pipelineRunLabel+"=deploy-prod"), service: "deploy-prod-fetch"},
+		{kind: podOf("deploy-prod-fetch-pod", "deploy-prod-fetch", naming.PipelineRunLabel+"=deploy-prod"), service: "deploy-prod-fetch"},
 		{kind: podOf("GITEA-ACTIONS-TASK-RUN_WORKFLOW-ci_JOB-build", "", "app=ci"), service: "ci"},
 		{kind: podOf("cache_3f9a2c", "", ""), service: "cache_3f9a2c"},
 		{kind: deployment("linux-large-runner", ""), service: "linux-large-runner"},
@@ -102,7 +104,7 @@ func TestStoredRunKeepsItsName(t *testing.T) {
 		for _, storedFirst := range []bool{true, false} {
 			w, next := e.workload(0), e.workload(1)
 			_, owner, _ := e.kind(0)
-			stored := Service{"shop", generalName(w.Name, owner, w.Labels)}
+			stored := Service{"shop", naming.GeneralName(w.Name, naming.Owner(owner), w.Labels)}
 			ix := NewIndex("n1")
 			if !storedFirst {
 				ix.Upsert(w)
@@ -140,9 +142,9 @@ func TestStoredContainerKeepsItsLabel(t *testing.T) {
 	const label = "bulkhead.dev/container"
 	k := podOf("runner-ab-project-1-concurrent-0-RUN-db-0", "", "com.gitlab.gitlab-runner.job.id=RUN", hexRuns...)
 	first, next := k.workload(0), k.workload(1)
-	value := generalName(first.Name, Owner{}, first.Labels)
+	value := naming.GeneralName(first.Name, naming.Owner(Owner{}), first.Labels)
 	first.Labels[label] = value
-	stored := generalName(first.Name, Owner{}, first.Labels)
+	stored := naming.GeneralName(first.Name, naming.Owner(Owner{}), first.Labels)
 
 	ix := NewIndex("n1")
 	ix.Remember([]Remembered{{Namespace: "shop", Name: stored, Labels: first.Labels, Unmerged: true}})
@@ -181,3 +183,6 @@ func TestNamesSuggestRuns(t *testing.T) {
 		want("after it is forgotten", "")
 	}
 }
+
+// runnersCut is the length to which newer runners of Gitea cut a name.
+const runnersCut = 63

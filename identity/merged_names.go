@@ -1,5 +1,7 @@
 package identity
 
+import "github.com/bulkhead-firewall/bulkhead/internal/naming"
+
 // v0.5.0 removed numbers and hashes from the names of workloads without evidence that they were runs, so that c-10001-db
 // and c-10003-db were the service c-db. Its policies and modes use such names. Splitting the service during an upgrade
 // would leave its workloads unprotected or cut off, so a node that stored a merged service keeps it.
@@ -10,13 +12,13 @@ func (w *Workload) MergedService() (merged Service, ok bool) {
 	if w.Operated || w.Ownership == ByOwner || w.Labels[ServiceNameLabel] != "" {
 		return Service{}, false
 	}
-	if jobName(w.Labels) != "" || hasLastingOwner(w.Name, Owner{}, w.Labels) || hasRunLabel(w.Labels) {
+	if naming.JobName(w.Labels) != "" || naming.HasLastingOwner(w.Name, naming.Owner{}, w.Labels) || naming.HasRunLabel(w.Labels) {
 		return Service{}, false
 	}
 
-	own := serviceNamed(w.Namespace, generalName(w.Name, Owner{}, w.Labels))
-	merged = serviceNamed(w.Namespace, withoutGeneratedParts(nameOfRun(w.Name, Owner{}, withoutPlacement(w.Labels))))
-	current := serviceNamed(w.Namespace, lastingName(w.Name, Owner{}, w.Labels))
+	own := serviceNamed(w.Namespace, naming.GeneralName(w.Name, naming.Owner{}, w.Labels))
+	merged = serviceNamed(w.Namespace, naming.WithoutGeneratedParts(naming.NameOfRun(w.Name, naming.Owner{}, naming.WithoutPlacement(w.Labels))))
+	current := serviceNamed(w.Namespace, naming.LastingName(w.Name, naming.Owner{}, w.Labels))
 	derived := w.Service == own || w.Service == current || w.Service == merged // and not taken from a configured label
 	return merged, derived && merged != own
 }
@@ -37,12 +39,12 @@ func (ix *Index) keptMergedService(w *Workload) (Service, bool) {
 
 	// The service db may only ever have had a container of that name, and db-10001 must not join it. If v0.5.0 removed a
 	// number or hash, it set Runs, and it labelled a container with the result.
-	return merged, r.Runs || hasLabelValue(merged.Name, w.Labels) || !namesRun(w.Name, merged.Name)
+	return merged, r.Runs || naming.HasLabelValue(merged.Name, w.Labels) || !naming.NamesRun(w.Name, merged.Name)
 }
 
 func (r *Remembered) hasController() bool {
 	l := r.PortableLabels()
-	return hasControllerLabels(l) || jobName(l) != ""
+	return naming.HasControllerLabels(l) || naming.JobName(l) != ""
 }
 
 // restoreKeptLocked moves the workloads that were reported before the stored services into the services that they keep.

@@ -7,6 +7,8 @@ import (
 	"strings"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/naming"
 )
 
 // NativeSelectorOf is like [Selectors.Native] for a single service.
@@ -35,7 +37,7 @@ func (c *selectorSearch) nativeLabels() (Labels, bool) {
 	if !ok {
 		own, ok = c.byNamedVersion()
 	}
-	if c.facts[c.service].successor != "" && hasLabelValue(c.service.Name, own) { // the later runs have another value
+	if c.facts[c.service].successor != "" && naming.HasLabelValue(c.service.Name, own) { // the later runs have another value
 		return nil, false
 	}
 	if !ok || !c.facts[c.service].runs || c.hasDoubtfulName() {
@@ -44,7 +46,7 @@ func (c *selectorSearch) nativeLabels() (Labels, bool) {
 	// A workflow engine or CI runner gives the same labels to everything that it runs. The labels of a run are therefore
 	// used only if they name its application or its service; other labels are unique only by chance.
 	namesApplication := slices.ContainsFunc(c.order, func(key string) bool { return own[key] != "" })
-	return own, namesApplication || hasLabelValue(c.service.Name, own)
+	return own, namesApplication || naming.HasLabelValue(c.service.Name, own)
 }
 
 // Doubt explains why the result of [Selectors.Native] may not cover exactly the future workloads of a service, and what
@@ -61,21 +63,21 @@ func (x *Selectors) Doubt(s Service) string {
 	if _, byLabels := c.nativeLabels(); byLabels && !c.hasOtherRun() {
 		return ""
 	}
-	stem, last := cutLastPart(s.Name)
+	stem, last := naming.CutLastPart(s.Name)
 	return fmt.Sprintf("%q in its name may identify a single run; if so, set the label %s=%s in its pod template",
 		last, ServiceNameLabel, LabelValue(stem))
 }
 
 // hasDoubtfulName reports whether the name of the service may be that of one run.
 func (c *selectorSearch) hasDoubtfulName() bool {
-	_, last := cutLastPart(c.service.Name)
+	_, last := naming.CutLastPart(c.service.Name)
 	facts := c.facts[c.service]
 	nameLasts := facts.controlled || facts.successor != "" || facts.keys[ServiceNameLabel]
-	return !nameLasts && mayBeRandom(last) && !runnerService.MatchString(c.service.Name)
+	return !nameLasts && mayBeRandom(last) && !naming.RunnerService.MatchString(c.service.Name)
 }
 
 func mayBeRandom(part string) bool {
-	return len(part) >= minGenerated && strings.ContainsAny(part, "0123456789") && !realWords["-"+part]
+	return len(part) >= naming.MinGenerated && strings.ContainsAny(part, "0123456789") && !naming.RealWords["-"+part]
 }
 
 // hasOtherRun reports whether the stable labels of the service match another service that may be a run of the same program.
@@ -99,8 +101,8 @@ func (c *selectorSearch) differsInRandomPart(other Service) bool {
 	if c.facts[c.service].controlled || c.facts[other].controlled {
 		return false
 	}
-	ownStem, ownPart := cutLastPart(c.service.Name)
-	otherStem, otherPart := cutLastPart(other.Name)
+	ownStem, ownPart := naming.CutLastPart(c.service.Name)
+	otherStem, otherPart := naming.CutLastPart(other.Name)
 	switch {
 	case ownStem == other.Name:
 		return mayBeRandom(ownPart) && c.facts[other].runs

@@ -6,6 +6,8 @@ import (
 	"slices"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/naming"
 )
 
 // Releases have named the same workload differently, and policies and modes in files outlast a release. A workload
@@ -130,7 +132,7 @@ func (w *Workload) findOtherNames() *otherNames {
 
 // namesUnder returns the names that releases derive for a workload with an owner, the latest first. run is the name that
 // includes the identity of its run, or "" if it has none.
-func (w *Workload) namesUnder(owner Owner) (names []string, run string) {
+func (w *Workload) namesUnder(owner naming.Owner) (names []string, run string) {
 	named := func(name string) string { return serviceNamed(w.Namespace, name).Name }
 	own := w.Labels
 	isContainer := own[ContainerLabel] != ""
@@ -139,21 +141,21 @@ func (w *Workload) namesUnder(owner Owner) (names []string, run string) {
 		delete(own, ContainerLabel)
 	}
 
-	general := generalName(w.Name, owner, own)
+	general := naming.GeneralName(w.Name, owner, own)
 	names = []string{named(general)}
-	if job := (launch{w.Name, owner, own, general}).job(); job != "" {
+	if job := naming.Job(w.Name, owner, own, general); job != "" {
 		names = []string{named(job), named(general)}
 
 		// The container got its general name as a label, which could then lengthen the name of its service.
 		if isContainer {
 			labelled := maps.Clone(own)
 			labelled[ContainerLabel] = named(general)
-			names = append(names, named(generalName(w.Name, owner, labelled)))
+			names = append(names, named(naming.GeneralName(w.Name, owner, labelled)))
 		}
 	}
 
 	// A shorter name would be that of a merged service; see givenName.
-	if name := nameOfRun(w.Name, owner, withoutPlacement(own)); len(name) > len(general) {
+	if name := naming.NameOfRun(w.Name, owner, naming.WithoutPlacement(own)); len(name) > len(general) {
 		run = named(name)
 	}
 	return names, run

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"testing"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/naming"
 )
 
 // namesIn returns all names that a workload has in an index, sorted.
@@ -18,7 +20,7 @@ func TestNamesDoNotDependOnTheNode(t *testing.T) {
 	for _, e := range launched {
 		w := e.workload(0)
 		_, owner, _ := e.kind(0)
-		former := generalName(w.Name, owner, w.Labels)
+		former := naming.GeneralName(w.Name, naming.Owner(owner), w.Labels)
 
 		onNew := namesIn(NewIndex("n1"), w)
 		if !slices.Contains(onNew, former) || !slices.Contains(onNew, e.service) {

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/naming"
 )
 
 const (
@@ -56,7 +58,7 @@ func (w *Workload) Application() Service { return application(w.Namespace, w.Lab
 
 func application(ns string, l Labels) Service {
 	for _, key := range DefaultLabelOrder {
-		if v := l[key]; v != "" {
+		if v := l[key]; v != "" && !naming.IsInherited(l, key) {
 			return serviceNamed(ns, v)
 		}
 	}

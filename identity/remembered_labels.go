@@ -4,6 +4,8 @@ import (
 	"maps"
 	"slices"
 	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/naming"
 )
 
 // maxVarying limits Remembered.Varying.
@@ -29,12 +31,15 @@ func (r *Remembered) learnLabels(w *Workload, before Labels, now time.Time) {
 		r.LabelsSince = started
 		return
 	}
+	if !isOlder || r.Labels[naming.InheritedLabel] == "" {
+		r.learnInherited(w)
+	}
 	var added, varying []string
 	for key, value := range r.Labels {
 		own, has := w.Labels[key]
 		differs := has && own != value
 		removed := !has && !isOlder
-		if differs || removed {
+		if (differs || removed) && key != naming.InheritedLabel {
 			varying = append(varying, key)
 		}
 	}
@@ -57,6 +62,19 @@ func (r *Remembered) learnLabels(w *Workload, before Labels, now time.Time) {
 		r.LabelsSince = started
 	}
 	r.changeLabels(w.Labels, added, varying)
+}
+
+// learnInherited takes the list of inherited labels from a workload. It changes with the image, and must not be dropped for
+// that: the labels that it lists would then seem to be the service's own.
+func (r *Remembered) learnInherited(w *Workload) {
+	list := w.Labels[naming.InheritedLabel]
+	if r.Labels[naming.InheritedLabel] == list {
+		return
+	}
+	r.Labels = naming.WithInherited(r.Labels, nil) // a copy without the list
+	if list != "" && r.Labels != nil {
+		r.Labels[naming.InheritedLabel] = list
+	}
 }
 
 // changeLabels copies the added labels from a workload's, and marks others as varying. It modifies no shared data.
@@ -92,7 +110,7 @@ func (r *Remembered) PortableLabels() Labels {
 	out := Labels{}
 	maps.Copy(out, r.Labels)
 	for _, key := range r.Varying {
-		if perWorkload[key] && (isControllerLabel(key) || key == "job-name") {
+		if naming.PerWorkload[key] && (naming.IsControllerLabel(key) || key == "job-name") {
 			out[key] = varies
 		}
 	}
@@ -102,7 +120,7 @@ func (r *Remembered) PortableLabels() Labels {
 // areRenamed reports whether new labels lack a key that named the application or its installation, or have nothing in
 // common with the old ones.
 func areRenamed(old, current Labels) bool {
-	for _, keys := range [][]string{DefaultLabelOrder, installationLabels} {
+	for _, keys := range [][]string{DefaultLabelOrder, naming.InstallationLabels} {
 		for _, key := range keys {
 			if old[key] != "" && current[key] == "" {
 				return true

@@ -1,6 +1,10 @@
 package identity
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/naming"
+)
 
 // FindHeirs returns a function that translates the service names of earlier versions, which named a service after
 // its application label. The heirs of an old service s are the current services of the same workloads:
@@ -50,10 +54,10 @@ func FindHeirs(v *View, order []string) func(s Service, pod string, port uint16)
 
 // heirOf derives the service of an ended pod from its name.
 func (v *View) heirOf(s Service, pod string) Service {
-	if owner := withoutGeneratedSuffix(pod); owner != pod {
+	if owner := naming.WithoutGeneratedSuffix(pod); owner != pod {
 		return serviceNamed(s.Namespace, owner)
 	}
-	if numbered := serviceNamed(s.Namespace, baseName(pod)); v.Remembered(numbered) != nil {
+	if numbered := serviceNamed(s.Namespace, naming.BaseName(pod)); v.Remembered(numbered) != nil {
 		return numbered
 	}
 	return s

@@ -5,6 +5,8 @@ import (
 	"maps"
 	"slices"
 	"strings"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/naming"
 )
 
 // Selectors chooses label selectors for the services of one namespace, including services without a running
@@ -81,7 +83,7 @@ func (x *Selectors) noteKeys(s Service, keys iter.Seq[string], running bool) {
 	}
 	for key := range keys {
 		facts.keys[key] = true
-		facts.controlled = facts.controlled || isControllerLabel(key)
+		facts.controlled = facts.controlled || naming.IsControllerLabel(key)
 	}
 	facts.running = facts.running || running
 	x.facts[s] = facts
@@ -118,13 +120,14 @@ func (x *Selectors) matching(selector Labels) func(yield func(*labelSet) bool) {
 }
 
 // shared returns the labels that the running workloads of a service have in common, except for those that differed
-// between its past workloads. If none runs, it returns the remembered labels.
+// between its past workloads. If none runs, it returns the remembered labels. Those of an image are left out, because any
+// image can have them.
 func (x *Selectors) shared(s Service) (shared Labels) {
 	for i, set := range x.byService[s] {
 		if i == 0 {
-			shared = maps.Clone(set.labels)
+			shared = maps.Clone(naming.Own(set.labels))
 		} else if !set.remembered {
-			shared = intersect(shared, set.labels)
+			shared = intersect(shared, naming.Own(set.labels))
 		}
 	}
 	for _, key := range x.facts[s].varying {
@@ -138,7 +141,7 @@ func (x *Selectors) shared(s Service) (shared Labels) {
 func (x *Selectors) Cluster(s Service) Labels {
 	out := Labels{}
 	for k, v := range x.shared(s) {
-		if !clusterKey.MatchString(k) || !selectable(v) {
+		if !naming.ClusterKey.MatchString(k) || !naming.Selectable(v) {
 			continue
 		}
 		// A key without a domain, as in "cluster: prod", may name the Kubernetes cluster, so its value must equal the

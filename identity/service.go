@@ -2,24 +2,26 @@ package identity
 
 import (
 	"fmt"
-	"hash/fnv"
-	"regexp"
-	"slices"
 	"strings"
-	"unicode"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/naming"
 )
 
 // DefaultLabelOrder lists the labels that name an application, in order of preference. Services are named by their
 // owner instead (see [ServiceOf]), because the components of a chart often share the application's name.
-var DefaultLabelOrder = []string{"app.kubernetes.io/name", "app", "k8s-app", "name"}
+var DefaultLabelOrder = naming.DefaultLabelOrder
 
 // ServiceNameLabel is the label with which a user names the service of a workload, in place of the name that Bulkhead
 // would derive.
-const ServiceNameLabel = "bulkhead.dev/service-name"
+const ServiceNameLabel = naming.ServiceNameLabel
 
 // UnnamedLabel marks a container whose name the engine made up. Its value is the name of the image, by which such
 // containers are grouped into services.
-const UnnamedLabel = "bulkhead.dev/unnamed"
+const UnnamedLabel = naming.UnnamedLabel
+
+// QualifiedLabel marks a container whose service is named PROJECT.SERVICE because the usual name, PROJECT-SERVICE,
+// collides with a service of another project.
+const QualifiedLabel = naming.QualifiedLabel
 
 // String returns "namespace/name".
 func (s Service) String() string { return s.Namespace + "/" + s.Name }
@@ -42,16 +44,17 @@ type Owner struct{ Kind, Name string }
 // suffix added by its controller. If order is given, the first of its labels that has a value names the service
 // instead.
 func ServiceOf(ns, name string, l Labels, order []string) Service {
-	if s, ok := configured(ns, l, order); ok {
-		return s
+	if configured := naming.Configured(l, order); configured != "" {
+		return serviceNamed(ns, configured)
 	}
-	if owner := ownerFromLabels(name, l); owner != "" {
+	l = naming.Own(l)
+	if owner := naming.OwnerFromLabels(name, l); owner != "" {
 		return serviceNamed(ns, owner)
 	}
 	if len(l) == 0 {
-		return serviceNamed(ns, baseName(name))
+		return serviceNamed(ns, naming.BaseName(name))
 	}
-	if s := strip(ordinalSuffix, name); hasLabelValue(s, l) {
+	if s := naming.Strip(naming.OrdinalSuffix, name); naming.HasLabelValue(s, l) {
 		return serviceNamed(ns, s)
 	}
 	return serviceNamed(ns, name)
@@ -62,122 +65,30 @@ func ServiceOf(ns, name string, l Labels, order []string) Service {
 // workloads. The owner may be omitted if labels identify it, as those of Kubernetes controllers, Compose and
 // systemd units do.
 func ServiceOfPod(ns, pod string, owner Owner, l Labels, order []string) Service {
-	if s, ok := configured(ns, l, order); ok {
-		return s
-	}
-	return serviceNamed(ns, lastingName(pod, owner, l))
+	return Service{Namespace: ns, Name: naming.Service(pod, naming.Owner(owner), l, order)}
 }
 
-// configured returns the service that [ServiceNameLabel] or a label of the configured order names.
-func configured(ns string, l Labels, order []string) (Service, bool) {
-	if name := l[ServiceNameLabel]; name != "" {
-		return serviceNamed(ns, name), true
-	}
-	for _, key := range order {
-		if v := l[key]; v != "" {
-			return serviceNamed(ns, v), true
-		}
-	}
-	return Service{}, false
+// serviceNamed returns the service with the given name; see [naming.Clean].
+func serviceNamed(ns, name string) Service { return Service{Namespace: ns, Name: naming.Clean(name)} }
+
+// IsStateful reports whether the workload is a member of a stateful set: a pod of a StatefulSet, or one that an
+// operator manages individually.
+func (w *Workload) IsStateful() bool {
+	return w.Operated || w.Labels["statefulset.kubernetes.io/pod-name"] != ""
 }
 
-// maxServiceName is the maximum length of a Kubernetes name, in bytes.
-const maxServiceName = 253
-
-// serviceNamed returns the service with the given name, shortened and without control characters.
-// An altered name gets a hash of the original, so that names stay distinct.
-func serviceNamed(ns, name string) Service {
-	if len(name) > maxServiceName || strings.ContainsFunc(name, unicode.IsControl) {
-		h := fnv.New32a()
-		h.Write([]byte(name))
-		clean := strings.Map(func(r rune) rune {
-			if unicode.IsControl(r) {
-				return '?'
-			}
-			return r
-		}, name[:min(len(name), maxServiceName/2)])
-		name = fmt.Sprintf("%s-%08x", strings.ToValidUTF8(clean, "?"), h.Sum32())
+// isRun reports whether a workload is one run of its service, as the pod of a Job or of a workflow is.
+func (w *Workload) isRun() bool {
+	if naming.JobName(w.Labels) != "" || w.isLaunched() {
+		return true
 	}
-	return Service{Namespace: ns, Name: name}
+	if naming.HasControllerLabels(w.Labels) {
+		return false
+	}
+	return naming.NamesRun(w.Name, w.Service.Name) || naming.WithoutRunID(w.Name, w.Labels) != w.Name
 }
 
-// nameFromLabels derives a service name from the application, installation and component labels of
-// a workload without a known owner. If the result differs from the workload's own name, its other
-// stable labels are appended. It returns "" if neither its labels nor a number in its name suggest
-// that the workload has replicas.
-func nameFromLabels(pod string, l Labels) string {
-	name := ""
-	base := baseName(pod)
-	add := func(key string) {
-		value := l[key]
-		namesReplica := value == pod && value != base
-		if selectable(value) && !namesReplica {
-			name = withPart(name, value)
-		}
-	}
-	application := slices.IndexFunc(DefaultLabelOrder, func(k string) bool { return selectable(l[k]) && !ofImage(k, l) })
-	switch {
-	case application >= 0:
-		for _, key := range installationLabels {
-			if !isVolatile(key, l[key]) {
-				add(key)
-			}
-		}
-		add(DefaultLabelOrder[application])
-		for _, key := range partLabels {
-			add(key)
-		}
-		if name == base {
-			return name
-		}
-	case base == pod: // the name has no number or suffix of a replica
-		return ""
-	case hasLabelValue(base, l):
-		return base
-	default:
-		name = base
-	}
-	for _, key := range sortedKeys(l) {
-		if !slices.Contains(DefaultLabelOrder, key) && !slices.Contains(installationLabels, key) && isStable(key, l) {
-			add(key)
-		}
-	}
-	return name
-}
-
-// withPart appends a part to a name. If one of the two already contains the other, it returns the longer one.
-func withPart(name, part string) string {
-	switch {
-	case hasParts(name, part):
-		return name
-	case name == "" || hasParts(part, name):
-		return part
-	}
-	return name + "-" + part
-}
-
-// baseName returns a workload's name without the number or random suffix of a replica.
-func baseName(name string) string {
-	if s := withoutGeneratedSuffix(name); s != name {
-		return s
-	}
-	return strip(ordinalSuffix, name)
-}
-
-// hasLabelValue reports whether any label has the value.
-func hasLabelValue(value string, l Labels) bool {
-	for _, v := range l {
-		if v == value {
-			return true
-		}
-	}
-	return false
-}
-
-// strip removes a suffix unless that leaves an empty name.
-func strip(suffix *regexp.Regexp, name string) string {
-	if at := suffix.FindStringIndex(name); at != nil && at[0] > 0 {
-		return name[:at[0]]
-	}
-	return name
+// isLaunched reports whether the name of a workload has one of the formats.
+func (w *Workload) isLaunched() bool {
+	return naming.Job(w.Name, naming.Owner{}, w.Labels, w.Name) != ""
 }

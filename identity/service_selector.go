@@ -7,6 +7,8 @@ import (
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/validation"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/naming"
 )
 
 // Of returns a selector for the current and future workloads of a service that matches no other service in the
@@ -53,12 +55,12 @@ func (x *Selectors) newSearch(s Service) *selectorSearch {
 func isInName(key, value, service string) bool {
 	value = strings.ReplaceAll(value, ".", "-")
 	unqualifiedKey := key[strings.LastIndexByte(key, '/')+1:]
-	return hasParts(service, value) || hasParts(service, unqualifiedKey+value)
+	return naming.HasParts(service, value) || naming.HasParts(service, unqualifiedKey+value)
 }
 
 // isCandidate reports whether a label can be part of a selector at all.
 func isCandidate(key, value string) bool {
-	if perWorkload[key] || isPlacement(key) || IsDerivedLabel(key) {
+	if naming.PerWorkload[key] || naming.IsPlacement(key) || IsDerivedLabel(key) {
 		return false
 	}
 	return len(validation.IsQualifiedName(key)) == 0 && len(validation.IsValidLabelValue(value)) == 0
@@ -69,8 +71,8 @@ func (x *Selectors) stableLabels(s Service) Labels {
 	shared := x.shared(s)
 	out := Labels{}
 	for key, value := range shared {
-		namesMember := value != s.Name && baseName(value) == s.Name
-		volatile := isVolatile(key, value) || ofImage(key, shared) || runtimeRole(key, value) || namesMember
+		namesMember := value != s.Name && naming.BaseName(value) == s.Name
+		volatile := naming.IsVolatile(key, value) || naming.OfImage(key, shared) || runtimeRole(key, value) || namesMember
 		if volatile && !slices.Contains(x.order, key) { // a preferred label is kept even if it looks volatile
 			continue
 		}
@@ -83,11 +85,11 @@ func (x *Selectors) stableLabels(s Service) Labels {
 
 // isOfRun reports whether the value of a label identifies one run or revision of a service.
 func (x *Selectors) isOfRun(s Service, value string) bool {
-	if x.facts[s].runs && namesRun(value, s.Name) {
+	if x.facts[s].runs && naming.NamesRun(value, s.Name) {
 		return true
 	}
-	stem, _ := cutLastPart(value)
-	return stem == s.Name && revisedName(value, x.byService[s][0].labels) != ""
+	stem, _ := naming.CutLastPart(value)
+	return stem == s.Name && naming.RevisedName(value, x.byService[s][0].labels) != ""
 }
 
 // ownerLabels returns the labels that distinguish this installation from other installations of the same software. They
@@ -96,8 +98,8 @@ func (c *selectorSearch) ownerLabels() map[string]string {
 	out := map[string]string{}
 	operated := false
 	for k, val := range c.stable {
-		cluster := clusterKey.MatchString(k)
-		installation := slices.Contains(installationLabels, k) && strings.HasPrefix(c.service.Name+"-", val+"-")
+		cluster := naming.ClusterKey.MatchString(k)
+		installation := slices.Contains(naming.InstallationLabels, k) && strings.HasPrefix(c.service.Name+"-", val+"-")
 		if cluster || installation {
 			out[k] = val
 			operated = operated || cluster
@@ -128,7 +130,7 @@ func intersect(a, b Labels) Labels {
 func (c *selectorSearch) byStableLabels() (Labels, bool) {
 	named := c.ownerLabels()
 	// Without an installation label, the name alone could also match other charts of this software, so add the component.
-	if component := partLabels[0]; len(named) == 0 && c.stable[component] == c.service.Name {
+	if component := naming.PartLabels[0]; len(named) == 0 && c.stable[component] == c.service.Name {
 		named[component] = c.service.Name
 	}
 	for _, key := range c.keysWithName() {
@@ -160,7 +162,7 @@ func (c *selectorSearch) byNamedVersion() (Labels, bool) {
 // keysWithName returns the keys of the labels whose value is the service's name, in order of preference. It omits those
 // that are not enough alone, because other charts use the same values.
 func (c *selectorSearch) keysWithName() []string {
-	insufficient := slices.Concat(installationLabels, partLabels, composeLabels)
+	insufficient := slices.Concat(naming.InstallationLabels, naming.PartLabels, naming.ComposeLabels)
 	var keys []string
 	for _, key := range slices.Concat(c.order, sortedKeys(c.stable)) {
 		if c.stable[key] == c.service.Name && !slices.Contains(insufficient, key) {
@@ -172,7 +174,7 @@ func (c *selectorSearch) keysWithName() []string {
 
 // namingLabels returns the labels that name the service, its application, its installation and its component.
 func (c *selectorSearch) namingLabels() Labels {
-	keys := slices.Concat(c.keysWithName(), installationLabels, partLabels, composeLabels)
+	keys := slices.Concat(c.keysWithName(), naming.InstallationLabels, naming.PartLabels, naming.ComposeLabels)
 	if at := slices.IndexFunc(c.order, c.stable.hasKey); at >= 0 {
 		keys = append(keys, c.order[at]) // one application label is enough
 	}
@@ -183,13 +185,6 @@ func (c *selectorSearch) namingLabels() Labels {
 		}
 	}
 	return named
-}
-
-// composeLabels are the labels by which Compose and Nomad distinguish services.
-var composeLabels = []string{
-	"com.docker.compose.project", "com.docker.compose.service",
-	"io.podman.compose.project", "io.podman.compose.service",
-	"com.hashicorp.nomad.job_name", "com.hashicorp.nomad.task_group_name",
 }
 
 // isUnique reports whether no other service has these labels.
@@ -269,8 +264,8 @@ func (c *selectorSearch) withExclusions(labels map[string]string) (metav1.LabelS
 // keyOnlyIn returns the key of a lasting label that another service has and this one never had, or "".
 func (c *selectorSearch) keyOnlyIn(set *labelSet) string {
 	own := c.facts[c.service]
-	for _, key := range sortedKeys(set.labels) {
-		if !own.keys[key] && isStable(key, set.labels) && isCandidate(key, set.labels[key]) {
+	for _, key := range sortedKeys(naming.Own(set.labels)) {
+		if !own.keys[key] && naming.IsStable(key, set.labels) && isCandidate(key, set.labels[key]) {
 			return key
 		}
 	}

@@ -3,6 +3,8 @@ package identity
 import (
 	"strings"
 	"testing"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/naming"
 )
 
 const (
@@ -118,7 +120,7 @@ func TestParseService(t *testing.T) {
 		if got, err := ParseService(s.String()); err != nil || got != s {
 			t.Errorf("%q: read as %q, %v", s, got, err)
 		}
-		if len(s.Name) > maxServiceName || strings.Contains(s.Name, "\n") {
+		if len(s.Name) > naming.MaxServiceName || strings.Contains(s.Name, "\n") {
 			t.Errorf("%.20q: name %.20q of %d bytes", value, s.Name, len(s.Name))
 		}
 	}

@@ -4,6 +4,8 @@ import (
 	"maps"
 	"slices"
 	"strings"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/naming"
 )
 
 // Tracks describes the services that a Kubernetes Service selects now or will select after the next canary or
@@ -23,7 +25,7 @@ func (x *Selectors) Tracks(selector Labels) Tracks {
 		switch {
 		case runtimeRole(k, v), IsDerivedLabel(k):
 			return Tracks{}
-		case trackLabel(k, v), releaseKey.MatchString(k), isPlacement(k):
+		case trackLabel(k, v), naming.ReleaseKey.MatchString(k), naming.IsPlacement(k):
 			t.Widened = true
 		default:
 			t.Selector[k] = v
@@ -55,8 +57,8 @@ func (x *Selectors) Tracks(selector Labels) Tracks {
 
 // differsByRelease reports whether a label of a service may differ from that of another release of the same program.
 func differsByRelease(s Service, key, value string) bool {
-	namesService := value == s.Name && !slices.Contains(partLabels, key)
-	return namesService || trackLabel(key, value) || perWorkload[key] || changingKey.MatchString(key) || isPlacement(key)
+	namesService := value == s.Name && !slices.Contains(naming.PartLabels, key)
+	return namesService || trackLabel(key, value) || naming.PerWorkload[key] || naming.ChangingKey.MatchString(key) || naming.IsPlacement(key)
 }
 
 // keepInstallation adds the installation labels that all tracks share to their selector. A Service whose selector lacks
@@ -69,7 +71,7 @@ func (x *Selectors) keepInstallation(t *Tracks) {
 	for _, s := range t.Services[1:] {
 		sharedByTracks = intersect(sharedByTracks, x.shared(s))
 	}
-	for _, key := range installationLabels {
+	for _, key := range naming.InstallationLabels {
 		if value, has := sharedByTracks[key]; has && !trackLabel(key, value) {
 			t.Selector[key] = value
 		}

@@ -3,6 +3,8 @@ package identity
 import (
 	"hash/fnv"
 	"slices"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/naming"
 )
 
 // Twins lists the other long-running services of a namespace whose pod templates have the same lasting labels as those of
@@ -27,7 +29,7 @@ const noTemplate = 0
 // templateHash returns a hash of the namespace and of the labels that outlast a release. It returns noTemplate if the
 // service has no such labels, or is not managed by a controller of long-running workloads.
 func (r *Remembered) templateHash() uint64 {
-	controlled := hasControllerLabels(r.Labels) || slices.ContainsFunc(r.Varying, isControllerLabel)
+	controlled := naming.HasControllerLabels(r.Labels) || slices.ContainsFunc(r.Varying, naming.IsControllerLabel)
 	if r.Runs || !controlled {
 		return noTemplate
 	}
@@ -36,7 +38,7 @@ func (r *Remembered) templateHash() uint64 {
 	lasting := false
 	for _, key := range sortedKeys(r.Labels) {
 		value := r.Labels[key]
-		if isCandidate(key, value) && (isStable(key, r.Labels) || isInName(key, value, r.Name)) {
+		if isCandidate(key, value) && (naming.IsStable(key, r.Labels) || isInName(key, value, r.Name)) {
 			h.Write([]byte("\x00" + key + "=" + value))
 			lasting = true
 		}

@@ -9,6 +9,8 @@ import (
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/naming"
 )
 
 // kind makes the pod of one run or revision of a workload. The runs 0 and 1 are observed, and run 2 is the next one.
@@ -314,7 +316,7 @@ func TestLabelValue(t *testing.T) {
 	long := strings.Repeat("a", 70)
 	for _, name := range []string{"web", "a.b_c", "web-", "-web", "ubi8/nginx", "ubi8/httpd", "ünï", long, long + "b"} {
 		value := LabelValue(name)
-		if !selectable(value) || seen[value] || selectable(name) != (value == name) {
+		if !naming.Selectable(value) || seen[value] || naming.Selectable(name) != (value == name) {
 			t.Errorf("%q: value %q", name, value)
 		}
 		seen[value] = true

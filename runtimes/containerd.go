@@ -102,6 +102,9 @@ func inNamespace(ctx context.Context, cc grpc.ClientConnInterface, namespace, id
 	container, err := containers.NewContainersClient(cc).Get(ctx, &containers.GetContainerRequest{ID: id})
 	if err == nil {
 		c := container.GetContainer()
+		if c.GetExtensions()[containerExtension] == nil {
+			return identifyRecord(ctx, cc, c), true, nil
+		}
 		f, err := describe(c.GetLabels(), c.GetExtensions()[containerExtension])
 		return f, err == nil, err
 	}

@@ -11,8 +11,8 @@
 //
 // [Sources.Pods] lists the containers that are already running.
 //
-// The package changes nothing in a runtime and reads no images. A missing runtime is not an error. Docker, Podman and
-// nerdctl include the labels of the image, so users of an untrusted image should set the relevant labels explicitly.
+// The package changes nothing in a runtime. A missing runtime is not an error. Docker, Podman and nerdctl copy the labels
+// of an image to its containers, so the package reads the image's configuration to tell them apart.
 //
 // Running containers are found through CRI, because the result cache of libcni lacks the namespace path in containerd
 // 1.x.

@@ -74,11 +74,26 @@ func DockerStart(runtimeConfig []byte, addrs func() []netip.Addr) (c Container, 
 	if sent.Docker.HostConfig.PublishAllPorts || ports.leavesChoice() {
 		ports = ports.withProxied(addrs())
 	}
-	c = sent.Docker.describe("docker", ports)
+	found := foundOf(sent.Docker.facts(), nil)
+	found.Source = "docker"
+	found.ImagePending = sent.Docker.Inherited == nil && len(sent.Docker.Config.Labels) > 0
+	c = sent.Docker.describe(found, ports)
 	if sent.Docker.HostConfig.NetworkMode == "none" && len(addrs()) == 0 {
 		c.NetworkMode = "none"
 	}
 	return c, true
+}
+
+// DockerIdentify asks Docker for the image of a container for which [DockerStart] has set ImagePending. ok is false if the
+// request does not have the image's ID, as that of an earlier wrapper.
+func (s *Sources) DockerIdentify(ctx context.Context, runtimeConfig []byte) (found Found, ok bool) {
+	var sent struct{ Docker inspected }
+	if json.Unmarshal(runtimeConfig, &sent) != nil || sent.Docker.Image == "" || s.docker == nil {
+		return Found{}, false
+	}
+	ctx, cancel := context.WithTimeout(ctx, answerWait)
+	defer cancel()
+	return s.docker.identify(ctx, sent.Docker.facts(), sent.Docker.Image), true
 }
 
 // Addresses returns the addresses that Podman or Docker assigned to a container, and whether either knows it.

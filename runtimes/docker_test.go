@@ -52,7 +52,7 @@ func TestNomadAllocations(t *testing.T) {
 		}
 	}
 	list := nomadAllocations(func(string) bool { return false })
-	const want = "{map[com.hashicorp.nomad.job_name:backup com.hashicorp.nomad.task_group_name:db] prod db-0a1b2c3d nomad map[] }"
+	const want = "{map[com.hashicorp.nomad.job_name:backup com.hashicorp.nomad.task_group_name:db] prod db-0a1b2c3d nomad map[]   map[] false}"
 	if len(list) != 1 || list[0].ID != id+"1" || fmt.Sprint(list[0].Found) != want {
 		t.Errorf("got %+v, want %s", list, want)
 	}

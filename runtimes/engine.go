@@ -11,6 +11,8 @@ import (
 	"net/url"
 	"strings"
 	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/naming"
 )
 
 // maxInspect limits the size of an engine's response, in bytes. One container takes tens of kilobytes.
@@ -28,6 +30,7 @@ type engine struct {
 type inspected struct {
 	ID     string `json:"Id"`
 	Name   string // with a leading slash
+	Image  string // the ID
 	Config struct {
 		Labels map[string]string
 		Image  string
@@ -39,7 +42,8 @@ type inspected struct {
 		StartedAt time.Time
 	}
 	ResolvConfPath string
-	ResolvConf     string // the content of that file; only the runtime wrapper sends it
+	ResolvConf     string   // the content of that file; only the runtime wrapper sends it
+	Inherited      []string // the keys of the labels that it has from its image; only the runtime wrapper sends them
 	HostConfig     struct {
 		NetworkMode     string
 		DNS             []string `json:"Dns"`
@@ -118,13 +122,13 @@ func (e engine) container(ctx context.Context, id string) (c Container, ok bool,
 	if !i.State.Running || i.State.Pid == 0 {
 		return Container{}, false, nil
 	}
+	found := e.identify(ctx, i.facts(), i.Image)
 	if sharesNetwork || (withoutNetwork && !unmanaged) {
-		c.Name = strings.TrimPrefix(i.Name, "/")
-		c.Labels = UserLabels(i.Config.Labels)
+		c.Name, c.Labels = found.Name, found.Labels
 		c.NetworkMode = i.HostConfig.NetworkMode
 		return c, false, nil
 	}
-	c = i.describe(e.name, i.NetworkSettings.Ports)
+	c = i.describe(found, i.NetworkSettings.Ports)
 	c.ID = i.ID
 	c.NetNS = fmt.Sprintf("/proc/%d/ns/net", i.State.Pid)
 	c.HostNetwork = mode == "host"
@@ -136,18 +140,40 @@ func (e engine) container(ctx context.Context, id string) (c Container, ok bool,
 	return c, true, nil
 }
 
-// describe returns the facts that are known before the container starts.
-func (i *inspected) describe(engine string, ports portMap) Container {
-	c := Container{
-		Found: Found{
-			Labels:       UserLabels(i.Config.Labels),
-			Name:         strings.TrimPrefix(i.Name, "/"),
-			Source:       engine,
-			NomadLabels:  i.nomadLabels(),
-			UnnamedImage: i.unnamedImage(),
-		},
-		Published: ports.list(),
+// facts returns what names the service of a container.
+func (i *inspected) facts() naming.Container {
+	return naming.Container{
+		Name:       strings.TrimPrefix(i.Name, "/"),
+		Labels:     i.Config.Labels,
+		Inherited:  i.Inherited,
+		Image:      i.Config.Image,
+		Env:        i.Config.Env,
+		AutoRemove: i.HostConfig.AutoRemove,
 	}
+}
+
+// identify compares the labels of a container with those of its image, which is an ID or a reference. The query does not
+// take the container's lock.
+func (e engine) identify(ctx context.Context, c naming.Container, image string) Found {
+	var described struct {
+		Config struct{ Labels map[string]string }
+	}
+	var err error
+	exists := true
+	if image != "" && len(c.Labels) > 0 { // a container of Podman may have only a root file system
+		exists, err = e.get(ctx, (&url.URL{Path: "/images/" + image + "/json"}).EscapedPath(), &described)
+	}
+	if c.Inherited = nil; exists {
+		c.Inherited = naming.SharedKeys(c.Labels, described.Config.Labels)
+	}
+	found := foundOf(c, err)
+	found.Source = e.name
+	return found
+}
+
+// describe returns the facts that are known before the container starts.
+func (i *inspected) describe(found Found, ports portMap) Container {
+	c := Container{Found: found, Published: ports.list()}
 	c.Resolvers, c.HostResolvers = i.resolvers()
 	c.Search = searchList(i.resolvConf())
 	return c

@@ -16,6 +16,9 @@ type Description struct {
 	Image string
 }
 
+// podmanContainers lists the containers of Podman.
+const podmanContainers = "/var/lib/containers/storage/*-containers/containers.json"
+
 // containerRecords lists the files in which runtimes describe a container, and how to read each. * stands for
 // a namespace or storage driver.
 var containerRecords = []struct {
@@ -27,7 +30,7 @@ var containerRecords = []struct {
 	{"/run/k0s/containerd/io.containerd.runtime.v2.task/*/ID/config.json", annotated},
 	{"/var/snap/microk8s/common/run/containerd/io.containerd.runtime.v2.task/*/ID/config.json", annotated},
 	{"/run/containers/storage/*-containers/ID/userdata/config.json", annotated}, // CRI-O
-	{"/var/lib/containers/storage/*-containers/containers.json", storage},       // Podman
+	{podmanContainers, storage}, // Podman
 	{"/var/lib/docker/containers/ID/config.v2.json", docker},
 }
 
@@ -82,6 +85,22 @@ func storage(data []byte, id string) Description {
 		}
 	}
 	return Description{}
+}
+
+// podmanImageID returns the ID of a container's image, or "". Podman's API tells that only under the container's lock.
+func podmanImageID(id string) string {
+	files, _ := filepath.Glob(podmanContainers) // the pattern is valid
+	for _, file := range files {
+		var list []struct{ ID, Image string }
+		data, _ := readPlain(file, maxRecord)
+		_ = json.Unmarshal(data, &list) // an unreadable file names no image
+		for _, c := range list {
+			if c.ID == id {
+				return c.Image
+			}
+		}
+	}
+	return ""
 }
 
 // docker reads Docker's record of a container.

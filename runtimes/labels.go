@@ -1,16 +1,6 @@
 package runtimes
 
-import (
-	"slices"
-	"strings"
-)
-
-// Labels are limited because users choose them, and each takes memory in every index.
-const (
-	maxLabels     = 256  // of one container
-	maxLabelKey   = 317  // bytes; a Kubernetes key: 253 of prefix, a slash, 63 of name
-	maxLabelValue = 1024 // bytes; a selector can only name values of up to 63
-)
+import "github.com/bulkhead-firewall/bulkhead/internal/naming"
 
 // Labels with which Kubernetes and nerdctl name a container.
 const (
@@ -19,29 +9,14 @@ const (
 	nerdctlName  = "nerdctl/name"
 )
 
-// bookkeeping lists the prefixes of labels that runtimes use internally. Their paths, IDs and digests would give each
-// container a different identity.
-var bookkeeping = []string{"io.cri-containerd.", "io.kubernetes.", "io.containerd.", "containerd.io/", "nerdctl/", "io.buildah.",
-	"com.docker.swarm.task", "com.docker.swarm.node.id", "com.docker.swarm.service.id"}
-
 // UserLabels removes internal and oversized labels. If there are too many, it keeps the first in key order, so the
 // result is deterministic.
-func UserLabels(labels map[string]string) map[string]string {
-	var kept []string
-	for key, value := range labels {
-		internal := slices.ContainsFunc(bookkeeping, func(prefix string) bool { return strings.HasPrefix(key, prefix) })
-		fits := len(key) <= maxLabelKey && len(value) <= maxLabelValue
-		if key != "" && fits && !internal {
-			kept = append(kept, key)
-		}
-	}
-	if len(kept) == 0 {
-		return nil
-	}
-	slices.Sort(kept)
-	out := map[string]string{}
-	for _, key := range kept[:min(len(kept), maxLabels)] {
-		out[key] = strings.Clone(labels[key])
-	}
-	return out
+func UserLabels(labels map[string]string) map[string]string { return naming.UserLabels(labels) }
+
+// foundOf describes a container of an engine. imageErr is the error of the query for its image.
+func foundOf(c naming.Container, imageErr error) Found {
+	found := Found{Name: c.Name, NomadLabels: c.NomadLabels(), UnnamedImage: c.UnnamedImage(), ImagePending: imageErr != nil}
+	found.Labels, found.IgnoredLabels = c.Vet()
+	found.Repository = naming.Repository(c.Image)
+	return found
 }

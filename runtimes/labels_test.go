@@ -9,6 +9,13 @@ import (
 	"google.golang.org/protobuf/types/known/anypb"
 )
 
+// The limits of the labels of one container.
+const (
+	maxLabels     = 256
+	maxLabelKey   = 317
+	maxLabelValue = 1024
+)
+
 // TestBounds: whoever runs a container cannot make us keep more than its share.
 func TestBounds(t *testing.T) {
 	many := map[string]string{"long": strings.Repeat("x", maxLabelValue+1), strings.Repeat("k", maxLabelKey+1): "v", "": "empty"}

@@ -19,7 +19,7 @@ func TestLastingIdentity(t *testing.T) {
 		if err := json.Unmarshal([]byte(response), &i); err != nil {
 			t.Fatal(err)
 		}
-		if got := i.nomadLabels()["com.hashicorp.nomad.job_name"] + i.unnamedImage(); got != want {
+		if got := i.facts().NomadLabels()["com.hashicorp.nomad.job_name"] + i.facts().UnnamedImage(); got != want {
 			t.Errorf("%s: got %q, want %q", response, got, want)
 		}
 	}

@@ -77,10 +77,7 @@ func nerdctlIn(ctx context.Context, cc grpc.ClientConnInterface, namespace strin
 		if process == nil || !ok {
 			continue
 		}
-		found, err := describe(c.GetLabels(), nil)
-		if err != nil {
-			return nil, err
-		}
+		found := identifyRecord(ctx, cc, c)
 		found.Source = "nerdctl"
 		out = append(out, Container{
 			Found:       found,

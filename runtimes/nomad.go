@@ -11,18 +11,16 @@ import (
 	"strings"
 
 	"github.com/fsnotify/fsnotify"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/naming"
 )
 
 // cniResults is where libcni caches each attachment, in a file named NETWORK-CONTAINER-INTERFACE. Bulkhead's CNI
 // plugin cannot be chained to Nomad's own bridge network, so Nomad's allocations are discovered in this cache instead.
 var cniResults = "/var/lib/cni/results"
 
-var (
-	// allocationFile matches a cache file whose container ID is a UUID, as those of Nomad are.
-	allocationFile = regexp.MustCompile(`-([0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12})-eth0$`)
-	// childJob matches the suffix of one run of a periodic or parameterized job.
-	childJob = regexp.MustCompile(`/(periodic|dispatch)-.*$`)
-)
+// allocationFile matches a cache file whose container ID is a UUID, as those of Nomad are.
+var allocationFile = regexp.MustCompile(`-([0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12})-eth0$`)
 
 // nomadConfig is the directory that Nomad's packages create.
 const nomadConfig = "/etc/nomad.d"
@@ -32,20 +30,11 @@ const maxCached = 1 << 20
 
 // NomadAllocation identifies an allocation by the CNI arguments that Nomad sends. ok is false for other runtimes.
 func NomadAllocation(args map[string]string) (found Found, ok bool) {
-	job := childJob.ReplaceAllString(args["NOMAD_JOB_ID"], "")
-	group := args["NOMAD_GROUP_NAME"]
-	id := args["NOMAD_ALLOC_ID"]
-	if job == "" || group == "" || id == "" {
+	name, labels := naming.Allocation(args)
+	if name == "" {
 		return Found{}, false
 	}
-	labels := map[string]string{"com.hashicorp.nomad.job_name": job, "com.hashicorp.nomad.task_group_name": group}
-	shortID := id[:min(len(id), 8)]
-	return Found{
-		Labels:    UserLabels(labels),
-		Namespace: args["NOMAD_NAMESPACE"],
-		Name:      group + "-" + shortID,
-		Source:    "nomad",
-	}, true
+	return Found{Labels: labels, Namespace: args["NOMAD_NAMESPACE"], Name: name, Source: "nomad"}, true
 }
 
 // PortMappings returns the host ports in the runtimeConfig of a CNI request.

@@ -1,6 +1,7 @@
 package runtimes
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -12,6 +13,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/naming"
 )
 
 // maxEvents limits the size of Podman's response, in bytes. An event takes about one kilobyte, and only the first is
@@ -64,10 +67,13 @@ func (p podman) ask(ctx context.Context, id string) (Found, bool, error) {
 			name = pod["name"]
 		}
 	}
+	reference := attributes["image"]
 	for _, key := range podmanOwn {
 		delete(attributes, key)
 	}
-	return Found{Labels: UserLabels(attributes), Name: name}, true, nil
+	c := naming.Container{Name: name, Labels: attributes, Image: reference}
+	image := cmp.Or(podmanImageID(id), reference) // a tag may have moved since the container was created
+	return engine{"podman", p.client}.identify(ctx, c, image), true, nil
 }
 
 // first returns the attributes of the first event of a container or pod. It searches the whole log, because a container

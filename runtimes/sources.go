@@ -40,6 +40,11 @@ type Found struct {
 	// These fields identify a container whose name changes with each run.
 	NomadLabels  map[string]string // the job and group of a Nomad task
 	UnnamedImage string            // the image of a temporary container whose name Docker made up
+
+	// These fields describe the image of a container of Docker, Podman or nerdctl. Labels lists those that come from it.
+	Repository    string            // its reference, without the tag
+	IgnoredLabels map[string]string // its labels that only the creator of a container may set; Labels lacks them
+	ImagePending  bool              // the engine has not described it, so its labels count as the container's for now
 }
 
 // Sources are the runtimes of a node.
@@ -146,6 +151,17 @@ func (s *Sources) LabelsOfStarted(ctx context.Context, containerID string) (Foun
 		err = inspectErr
 	}
 	return Found{}, err
+}
+
+// Inspect is like LabelsOfStarted, but also asks Docker.
+func (s *Sources) Inspect(ctx context.Context, containerID string) (Found, error) {
+	if s.docker != nil && !s.docker.absent() {
+		c, running, err := s.DockerContainer(ctx, containerID)
+		if running || err != nil && !notThere(err) {
+			return c.Found, err
+		}
+	}
+	return s.LabelsOfStarted(ctx, containerID)
 }
 
 // Await retries the query for a container that no runtime knew, with growing pauses over 80 s, and then once a minute

@@ -107,6 +107,8 @@ func (s containersOf) Get(ctx context.Context, r *containers.GetContainerRequest
 	case ns == "k8s.io" && r.GetID() == "broken":
 		return &containers.GetContainerResponse{Container: &containers.Container{
 			Extensions: map[string]*anypb.Any{containerExtension: {TypeUrl: "x", Value: []byte("{")}}}}, nil
+	case ns == "default" && r.GetID() == "labelled":
+		return &containers.GetContainerResponse{Container: labelledRecord}, nil
 	case ns == "default" && r.GetID() == "n1":
 		return &containers.GetContainerResponse{Container: nerdctl}, nil
 	}
@@ -140,6 +142,7 @@ func (f *fakeContainerd) serve(t *testing.T) string {
 	s := grpc.NewServer()
 	containers.RegisterContainersServer(s, containersOf{f: f})
 	namespaces.RegisterNamespacesServer(s, f)
+	serveImages(s)
 	if f.store {
 		sandboxes.RegisterStoreServer(s, storeOf{f: f})
 	}
@@ -162,6 +165,10 @@ func servePodman(t *testing.T, handler http.HandlerFunc) string {
 
 func events(w http.ResponseWriter, r *http.Request) {
 	want := map[string]string{"web1": webEvent, "web": webEvent, "w": webEvent, "e20d": podEvent, "bare1": bareEvent}
+	if r.URL.Path == "/images/localhost/bb:1/json" {
+		_, _ = w.Write([]byte(`{"Config":{"Labels":{"tier":"other"}}}`))
+		return
+	}
 	if r.URL.Path != "/v4.0.0/libpod/events" || r.URL.Query().Get("stream") != "false" {
 		http.Error(w, "not the endpoint that does not lock", http.StatusInternalServerError)
 		return
@@ -187,8 +194,8 @@ func TestLabels(t *testing.T) {
 		{"nerdctl, as it tells CNI", "default-n1", true, Found{Labels: map[string]string{"app": "cart"}, Name: "cart-1", Source: "containerd"}},
 		{"another namespace's prefix", "moby-n1", true, Found{}},
 		{"a namespace and no id", "default-", true, Found{}},
-		{"Podman", "web1", true, Found{Labels: map[string]string{"app": "web", "tier": "front"}, Name: "web", Source: "podman"}},
-		{"no label at all is an answer", "bare1", true, Found{Name: "bare", Source: "podman"}},
+		{"Podman", "web1", true, Found{Labels: map[string]string{"app": "web", "tier": "front"}, Name: "web", Source: "podman", Repository: "localhost/bb"}},
+		{"no label at all is an answer", "bare1", true, Found{Name: "bare", Source: "podman", Repository: "localhost/bb"}},
 		{"a container's name is no id", "web", true, Found{}},
 		{"nor is the beginning of one", "w", true, Found{}},
 		{"nor is a pod a container", "e20d", true, Found{}},
@@ -295,7 +302,9 @@ func TestAwait(t *testing.T) {
 	latePauses = []time.Duration{time.Millisecond, time.Millisecond, time.Millisecond}
 	tries := 0
 	socket := servePodman(t, func(w http.ResponseWriter, r *http.Request) {
-		if tries++; tries == 3 {
+		if strings.HasPrefix(r.URL.Path, "/images/") {
+			events(w, r)
+		} else if tries++; tries == 3 {
 			events(w, r)
 		}
 	})

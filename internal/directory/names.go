@@ -1,11 +1,11 @@
 package directory
 
 import (
-	"cmp"
 	"slices"
 	"strings"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/naming"
 )
 
 // ContainerLabel lets policies select a container that has no label for its application.
@@ -19,14 +19,7 @@ const hostNamespace = "default"
 var separators = []string{"-", ".", "_"}
 
 // Project returns the Compose project, Swarm stack or Nomad job that labels name, or "".
-func Project(l identity.Labels) string {
-	return cmp.Or(
-		l["com.docker.stack.namespace"],
-		l["com.docker.compose.project"],
-		l["io.podman.compose.project"],
-		l["com.hashicorp.nomad.job_name"],
-	)
-}
+func Project(l identity.Labels) string { return naming.Project(l) }
 
 // ProjectOf returns the project of a service that has run, or "".
 func ProjectOf(view *identity.View, s identity.Service) string {

@@ -31,6 +31,7 @@ const (
 type container struct {
 	ID     string
 	Name   string // with a leading slash
+	Image  string // the ID
 	Config struct {
 		Labels          map[string]string
 		Image           string
@@ -54,7 +55,8 @@ type container struct {
 		AutoRemove      bool
 		PortBindings    json.RawMessage
 	}
-	ResolvConf string // the content of the container's resolv.conf
+	ResolvConf string   // the content of the container's resolv.conf
+	Inherited  []string // see [container.withImage]
 
 	dir string
 }
@@ -110,6 +112,11 @@ func readContainers(dataRoot string) ([]container, error) {
 }
 
 func (c container) name() string { return strings.TrimPrefix(c.Name, "/") }
+
+// runtimeConfig returns the description of a container in a request to the daemon.
+func (c container) runtimeConfig() ([]byte, error) {
+	return json.Marshal(map[string]container{"docker": c})
+}
 
 // hasNetwork reports whether Docker gives the container a network of its own.
 func (c container) hasNetwork() bool {

@@ -17,6 +17,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/files/downtime"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/count"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
@@ -97,8 +98,9 @@ func awaitStarts(ctx context.Context, dockerSocket, socket string, all bool, out
 
 	quarantines := downtime.Files(socket).Quarantines()
 	r.waits = func(id string) bool {
-		c, _ := readContainer(r.dir(id)) // without its name, the ID decides
-		return quarantines.Cover(id, c.name())
+		c, _ := readContainer(r.dir(id)) // without its record, the ID decides
+		details, _ := c.withImage().runtimeConfig()
+		return quarantines.Cover(api.CNIRequest{ContainerID: id, RuntimeConfig: details})
 	}
 
 	for lastProgress := time.Now(); len(waiting) > 0 && time.Since(lastProgress) < stallWait; time.Sleep(passPause) {

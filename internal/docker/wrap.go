@@ -124,7 +124,7 @@ func (rt ociRuntime) attach(c *cni.Config, dataRoot string) error {
 	case !ownNetwork && !found.mayBeConnected():
 		return nil // it has nothing to filter
 	}
-	details, err := json.Marshal(map[string]container{"docker": found})
+	details, err := found.runtimeConfig()
 	if err != nil {
 		return err
 	}
@@ -185,5 +185,5 @@ func readBundle(bundle, id, dataRoot string) (c container, ownNetwork bool, err 
 	}
 	text, _ := readFile(resolvConf, maxResolvConf) // without one, the daemon reports that no resolver is known
 	c.ResolvConf = string(text)
-	return c, c.hasNetwork(), nil
+	return c.withImage(), c.hasNetwork(), nil
 }

@@ -198,6 +198,7 @@ func (n *Node) Restore() error {
 	n.Lives.Restore()
 	n.Shadows.Restore()
 	n.Observer.Restore()
+	n.Attach.RestoreImageNames()
 	return nil
 }
 

@@ -9,6 +9,23 @@ import (
 // docs/guides/upgrade.md is generated from it.
 var corrections = []*correction{
 	{
+		since: "v0.9.0", commands: "verdicts, names of services",
+		result: "A label that a container only [inherits from its image](../reference/engines.md#labels-of-images) no longer puts it " +
+			"into a project or a service, so it loses their permissions. A service that is named only by its image keeps its name.",
+		leaves: otherVerdicts,
+		explains: func(d difference) bool {
+			return strings.HasPrefix(d.step, "deploy ") && strings.Contains(d.step, " gitlab ") && strings.Contains(d.step, " image=")
+		},
+	},
+	{
+		since: "v0.9.0", commands: "`protect`",
+		result: "It also asks the questions `ended` and `runs` if an ended service of a project differs from a running one only by a number or a time.",
+	},
+	{
+		since: "v0.9.0", commands: "the emergency switch",
+		result: "Without a daemon, a new container of Docker or Nomad waits if its labels put it into a quarantined service, whatever its name is.",
+	},
+	{
 		since: "v0.9.0", commands: "`alerts`, `status`",
 		result: "An alert of the kind `unprotected` reports protection that ended without a command, and a new unrestricted service. " +
 			"It replaces the warning about a renamed project.",

@@ -101,7 +101,7 @@ var events = []*action{
 	{name: "heal", take: func(p *player, _ []string) { p.partition(false) }},
 }
 
-const deployOptions = "[tier=front|data|batch|infra] [job] [gitlab] [stateful] [published] [cluster-ip] [udp] [resolver] [recursor] [shares=SERVICE] [host=1|2] [cookie=HEX]"
+const deployOptions = "[tier=front|data|batch|infra] [job] [gitlab] [stateful] [published] [cluster-ip] [udp] [resolver] [recursor] [shares=SERVICE] [image=SERVICE] [host=1|2] [cookie=HEX]"
 
 // visitor is a container that comes and goes without a call.
 const visitor = "tmp/once"
@@ -129,6 +129,7 @@ func newService(id string, options []string) *service {
 		id: id, project: project, name: name, app: name, tier: optionValue(options, "tier"), cookie: cookie,
 		job:       slices.Contains(options, "job"),
 		gitLab:    slices.Contains(options, "gitlab"),
+		builtFor:  optionValue(options, "image"),
 		stateful:  slices.Contains(options, "stateful"),
 		published: slices.Contains(options, "published"),
 		exposed:   slices.Contains(options, "cluster-ip"),

@@ -24,10 +24,11 @@ var parts = []part{
 		return g.only(g.world.service("shop/db").echoes, fmt.Sprint("calls shop/web shop/db UDP/", echoPort))
 	}},
 	{"third-service", 0.6, func(g *generator) []string {
-		return []string{"deploy shop/api tier=" + g.pick("front", "front", "data") + g.elsewhere(), "calls shop/web shop/api 8080", "calls shop/api shop/db 5432"}
+		api := "deploy shop/api tier=" + g.pick("front", "front", "data") + g.elsewhere() + g.image("shop/api")
+		return []string{api, "calls shop/web shop/api 8080", "calls shop/api shop/db 5432"}
 	}},
 	{"second-project", 0.55, func(g *generator) []string {
-		steps := []string{"deploy ops/mon tier=front", "calls ops/mon shop/web 8080"}
+		steps := []string{"deploy ops/mon tier=front" + g.image("shop/web"), "calls ops/mon shop/web 8080"}
 		if g.chance(0.6) { // it has the name and the labels of another
 			steps = append(steps, "deploy ops/db tier=data"+g.elsewhere(), "calls ops/mon ops/db 5432")
 		}
@@ -62,6 +63,14 @@ var parts = []part{
 func (g *generator) elsewhere() string {
 	if len(g.hosts) > 1 {
 		return g.maybe(0.6, " host=2")
+	}
+	return ""
+}
+
+// image gives a service of Compose the image that was built for one, which has that service's labels.
+func (g *generator) image(builtFor string) string {
+	if g.compose {
+		return " image=" + builtFor
 	}
 	return ""
 }

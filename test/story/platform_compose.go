@@ -2,7 +2,9 @@ package story
 
 import (
 	"fmt"
+	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/internal/testkit/dockertest"
@@ -37,6 +39,15 @@ func composeLabels(s *service) map[string]string {
 	}
 }
 
+// imageLabels returns the labels of a service's image.
+func imageLabels(s *service) map[string]string {
+	project, name, isBuilt := strings.Cut(s.builtFor, "/")
+	if !isBuilt {
+		return map[string]string{}
+	}
+	return map[string]string{"com.docker.compose.project": project, "com.docker.compose.service": name, "com.docker.compose.version": "2.40.3"}
+}
+
 func composeName(p *pod) string {
 	s := p.service
 	if s.gitLab {
@@ -68,9 +79,19 @@ func (d *imitatedDocker) start(p *pod) error {
 	}
 
 	resolvConf := fmt.Sprintln("nameserver", p.resolver)
+	labels := imageLabels(s)
+	maps.Copy(labels, composeLabels(s))
+	inherited := []string{} // the wrapper sends it
+	for key, value := range imageLabels(s) {
+		if labels[key] == value {
+			inherited = append(inherited, key)
+		}
+	}
+	d.api.SetImage(p.id, imageLabels(s))
 	container := object{
-		"Id": p.id, "Name": "/" + p.name,
-		"Config":          object{"Labels": composeLabels(s), "Image": s.app},
+		"Id": p.id, "Name": "/" + p.name, "Image": p.id,
+		"Inherited":       inherited,
+		"Config":          object{"Labels": labels, "Image": s.app},
 		"State":           object{"Running": true, "Pid": p.pid, "StartedAt": time.Now()},
 		"HostConfig":      object{"NetworkMode": mode, "PortBindings": ports, "AutoRemove": s.job},
 		"NetworkSettings": object{"Networks": networks, "Ports": ports},

@@ -97,7 +97,7 @@ func (d *realDocker) start(p *pod) error {
 	if s.published {
 		args = append(args, "--publish", fmt.Sprint(30000+p.serial, ":", webPort))
 	}
-	if out, err := dockerCommand(append(args, "box", "/busybox", "sleep", "86400")...).CombinedOutput(); err != nil {
+	if out, err := dockerCommand(append(args, d.image(s), "/busybox", "sleep", "86400")...).CombinedOutput(); err != nil {
 		return fmt.Errorf("%w: %s", err, out)
 	}
 
@@ -105,6 +105,22 @@ func (d *realDocker) start(p *pod) error {
 	p.pid, err = strconv.Atoi(succeed(dockerCommand("inspect", "--format", "{{.State.Pid}}", p.name)))
 	must(err)
 	return nil
+}
+
+// image returns the name of a service's image, which it creates if that has labels.
+func (d *realDocker) image(s *service) string {
+	if s.builtFor == "" {
+		return "box"
+	}
+	name := "built/" + s.builtFor
+	if dockerCommand("image", "inspect", name).Run() != nil {
+		args := []string{"import"}
+		for key, value := range imageLabels(s) {
+			args = append(args, "--change", "LABEL "+key+"="+value)
+		}
+		succeed(dockerCommand(append(args, d.host.dir+"/image.tar", name)...))
+	}
+	return name
 }
 
 func (d *realDocker) stop(p *pod) {

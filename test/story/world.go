@@ -91,6 +91,7 @@ type service struct {
 
 	gitLab   bool   // on the imitated Docker, a GitLab runner starts it instead of Compose
 	storedAs string // the name that the daemon has given to such a service
+	builtFor string // on Docker, "docker compose build" has made its image for this PROJECT/NAME
 
 	clusterIP    netip.Addr // of that Service
 	firstBackend *pod

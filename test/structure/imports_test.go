@@ -51,6 +51,7 @@ var groups = []group{
 		{"internal/published", []string{"identity"}},
 		{"internal/directory", []string{"identity"}},
 		{"identity", nil},
+		{"internal/naming", nil},
 		{"api", nil},
 	}},
 	{"The kernel", []layerRule{
@@ -99,7 +100,7 @@ var groups = []group{
 }
 
 // shared lists the layers that every package may import.
-var shared = []string{"internal/files", "internal/ordered", "internal/published", "internal/text"}
+var shared = []string{"internal/files", "internal/naming", "internal/ordered", "internal/published", "internal/text"}
 
 // ruleOf returns the rule of a layer.
 func ruleOf(name string) (layerRule, bool) {

@@ -1,17 +1,18 @@
 package downtime
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
-	"strings"
 	"time"
 
+	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/files/atomicfile"
+	"github.com/bulkhead-firewall/bulkhead/internal/naming"
 )
 
 // A quarantine outlasts the emergency switch: its running containers keep their rules, and others wait for the daemon.
@@ -20,7 +21,7 @@ import (
 // quarantinesFile is the name of the list in the state directory.
 const quarantinesFile = "quarantines.json"
 
-// Quarantine describes a quarantine by what the plugin knows of a container: its ID and its name.
+// Quarantine describes a quarantine for the plugin.
 type Quarantine struct {
 	Namespace string    `json:"namespace"`
 	Name      string    `json:"name,omitempty"` // empty if it covers only Containers
@@ -28,38 +29,66 @@ type Quarantine struct {
 	Until     time.Time `json:"until,omitzero"` // zero if it lasts until a daemon ends it
 
 	Containers []string `json:"containers,omitempty"` // the IDs and names of the local ones that it has covered
+
+	// The plugin needs these facts of the daemon to name the service of a new container as the daemon would.
+	HostNamespace string   `json:"hostNamespace,omitempty"` // of the containers whose runtime has no namespaces
+	LabelOrder    []string `json:"labelOrder,omitempty"`
+	Project       string   `json:"project,omitempty"`   // of the service; another project may derive the same name
+	FromImage     bool     `json:"fromImage,omitempty"` // the service has kept a name from the labels of its image
 }
 
 // Quarantines are those that the last daemon knew.
 type Quarantines []Quarantine
 
-// replicaSuffix matches what Kubernetes and Compose append to the name of a service: a number, or random characters after
-// an optional hash or time.
-//
-// Source: alphanums in k8s.io/apimachinery/pkg/util/rand.
-const replicaSuffix = `^(-[0-9]+|(-[0-9bcdfghjklmnpqrstvwxz]{6,10})?-[2456789bcdfghjklmnpqrstvwxz]{5})?$`
+// Has reports whether the container with an ID was in quarantine.
+func (list Quarantines) Has(id string) bool { return list.Cover(api.CNIRequest{ContainerID: id}) }
 
-// Cover reports whether a container is in quarantine. name is NAMESPACE/NAME, or only NAME if its runtime has no
-// namespaces. It may be empty.
-func (list Quarantines) Cover(id, name string) bool {
-	namespace, short, qualified := strings.Cut(name, "/")
-	if !qualified {
-		short = name
+// Cover reports whether the container of a request is in quarantine.
+func (list Quarantines) Cover(req api.CNIRequest) bool {
+	s := startOf(req)
+	return slices.ContainsFunc(list, func(q Quarantine) bool { return q.covers(s) })
+}
+
+func (q Quarantine) covers(s start) bool {
+	namespace := cmp.Or(s.namespace, q.HostNamespace, q.Namespace)
+	switch {
+	case !q.Until.IsZero() && time.Now().After(q.Until):
+		return false
+	case slices.Contains(q.Containers, s.id):
+		return true
+	case s.Name == "" || q.Name == "" || namespace != q.Namespace:
+		return false
+	case !q.IsService:
+		return s.Name == q.Name
 	}
-	return slices.ContainsFunc(list, func(q Quarantine) bool {
-		switch {
-		case !q.Until.IsZero() && time.Now().After(q.Until):
-			return false
-		case slices.Contains(q.Containers, id):
-			return true
-		case short == "" || q.Name == "" || qualified && namespace != q.Namespace:
-			return false
-		case short == q.Name || slices.Contains(q.Containers, short):
-			return true
-		}
-		suffix, isPrefix := strings.CutPrefix(short, q.Name)
-		return q.IsService && isPrefix && regexp.MustCompile(replicaSuffix).MatchString(suffix)
-	})
+
+	// The daemon may know the labels or the owner of a container whose request lacks them. Its name has to stand for those.
+	if !s.complete && (slices.Contains(q.Containers, s.Name) || q.isServiceOf(naming.Container{Name: s.Name})) {
+		return true
+	}
+
+	hasImageName := false
+	if q.FromImage {
+		trusting := s.Container
+		trusting.Inherited = []string{}
+		hasImageName = q.isServiceOf(trusting)
+	}
+	return hasImageName || q.isServiceOf(s.Container)
+}
+
+// isServiceOf reports whether a container belongs to the quarantined service.
+func (q Quarantine) isServiceOf(c naming.Container) bool {
+	labels := c.Identify(q.LabelOrder)
+	plain := naming.Service(c.Name, naming.Owner{}, labels, q.LabelOrder)
+	project := naming.Project(labels)
+	if project == "" {
+		return plain == q.Name
+	}
+
+	// Of two projects that derive the same name, the later one has a qualified name.
+	labels[naming.QualifiedLabel] = "true"
+	qualified := naming.Service(c.Name, naming.Owner{}, labels, q.LabelOrder)
+	return qualified == q.Name || plain == q.Name && project == cmp.Or(q.Project, project)
 }
 
 // QuarantineRefusal explains why a container does not start.

@@ -10,6 +10,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	networkingv1 "k8s.io/api/networking/v1"
@@ -65,6 +66,7 @@ type survey struct {
 	notes    []string // about the names in the request
 
 	hostNetwork []*identity.Workload
+	imageLimits func() map[identity.Service][]string // see [survey.findImageLimits]
 
 	traffic map[serviceEnd]*traffic
 	ends    map[partyEnd]*end
@@ -126,6 +128,7 @@ func newSurvey(in *Input, r api.ExposureRequest) (_ *survey, err error) {
 		ends:     map[partyEnd]*end{},
 		parts:    map[*policy.Policy][]*part{},
 	}
+	s.imageLimits = sync.OnceValue(s.findImageLimits)
 	maps.Copy(s.answers, r.Answers)
 	if err := s.selectServices(r); err != nil {
 		return nil, err

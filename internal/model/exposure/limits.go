@@ -88,6 +88,7 @@ func (s *survey) limitsOf(service identity.Service) (out []string) {
 	if publishes && s.universe.Words.Containers() && !s.opensToNode(service) {
 		out = append(out, proxyLimit)
 	}
+	out = append(out, s.imageLimits()[service]...)
 	var reachable []string
 	for _, p := range s.universe.Of(service) {
 		reachable = append(reachable, s.State.Unfiltered(p.Workload, s.State.DeniedBackendsOf(p.Workload))...)

@@ -28,6 +28,7 @@ type Engine struct {
 	mu         sync.Mutex
 	busy       bool
 	containers map[string]Object
+	images     map[string]Object
 	attributes map[string]string // of the creation event of any container
 	events     []Object
 	changed    chan struct{} // closed and replaced with each event
@@ -41,10 +42,11 @@ func Serve(socket string) (*Engine, error) {
 		return nil, err
 	}
 
-	e := &Engine{containers: map[string]Object{}, changed: make(chan struct{})}
+	e := &Engine{containers: map[string]Object{}, images: map[string]Object{}, changed: make(chan struct{})}
 	mux := http.NewServeMux()
 	mux.HandleFunc("/containers/json", e.list)
 	mux.HandleFunc("/containers/{id}/json", e.inspect)
+	mux.HandleFunc("/images/{id}/json", e.inspectImage)
 	mux.HandleFunc("/events", e.follow)
 	mux.HandleFunc("/v4.0.0/libpod/events", e.creation)
 	e.server = &httptest.Server{Listener: listener, Config: &http.Server{Handler: mux}}
@@ -72,6 +74,13 @@ func (e *Engine) Set(id string, container Object) {
 	e.events = append(e.events, event(action, Object{"ID": id}))
 	close(e.changed)
 	e.changed = make(chan struct{})
+}
+
+// SetImage adds an image with its labels.
+func (e *Engine) SetImage(id string, labels map[string]string) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.images[id] = Object{"Config": Object{"Labels": labels}}
 }
 
 // SetCreated makes Podman's event log report that every container was created with these labels and this "name".
@@ -133,6 +142,17 @@ func (e *Engine) inspect(w http.ResponseWriter, r *http.Request) {
 	}
 	e.requests = append(e.requests, Request{id, !e.busy})
 	e.respondLocked(w, http.StatusOK, container)
+}
+
+func (e *Engine) inspectImage(w http.ResponseWriter, r *http.Request) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+
+	if image, found := e.images[r.PathValue("id")]; found {
+		e.respondLocked(w, http.StatusOK, image)
+	} else {
+		e.respondLocked(w, http.StatusNotFound, nil)
+	}
 }
 
 func (e *Engine) creation(w http.ResponseWriter, r *http.Request) {

@@ -7,8 +7,10 @@ import (
 	"sync"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/files/downtime"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
+	"github.com/bulkhead-firewall/bulkhead/internal/naming"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/desired"
 )
 
@@ -88,6 +90,10 @@ func (m *Monitor) describeQuarantine(o state.QuarantineOrder, earlier downtime.Q
 	}
 
 	view := m.env.Index.View()
+	e.HostNamespace, e.LabelOrder = m.env.Config.Namespace, m.env.Config.LabelOrder
+	if r := view.Remembered(identity.Service{Namespace: o.Namespace, Name: o.Name}); r != nil && e.IsService {
+		e.Project, e.FromImage = naming.Project(r.Labels), naming.IsInherited(r.Labels, naming.ServiceNameLabel)
+	}
 	for _, w := range view.In(o.Namespace) {
 		if view.IsHere(w) && o.Covers(w) {
 			add(w.ID, w.Name)

@@ -112,6 +112,11 @@ func (h *Handler) prepare(ctx context.Context, a attachment) (p *plan, err error
 	if !a.startSeen {
 		p.record.Started = a.container.Since
 	}
+	if a.startSeen && a.container.ImagePending && h.docker.isConnected() { // dockerd does not answer while it starts
+		if found, ok := h.runtimes.DockerIdentify(ctx, req.RuntimeConfig); ok {
+			a.container.Found = found
+		}
+	}
 	if a.container.Source == "" {
 		var source string
 		source, p.late = h.identify(ctx, sent, &p.record)
@@ -156,6 +161,7 @@ func (h *Handler) activate(ctx context.Context, p *plan) error {
 	} else if p.late && p.record.AwaitsLabels == "" {
 		h.awaitLabels(w, req)
 	}
+	h.followImage(w)
 	if p.ofPodman {
 		h.awaitPodmanPorts(w)
 	}

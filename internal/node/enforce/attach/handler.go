@@ -45,6 +45,8 @@ type Handler struct {
 	docker      dockerEvents
 	subnets     nodeSubnets
 	projects    projectClaims
+	imageNames  imageNames
+	imageWake   chan struct{} // requests a comparison of containers with their images
 	unresolved  unresolved
 	unprotected unprotected
 	onlyListed  onlyListed
@@ -95,6 +97,8 @@ func New(e env.Env, desired *desired.State, dp *dataplane.Manager) *Handler {
 	h.nri.settled, h.nri.settle = context.WithCancel(context.Background())
 	h.chain = h.newChainMonitor()
 	h.rescan = make(chan struct{}, 1)
+	h.imageNames.store, h.imageNames.health = e.Store, e.Health
+	h.imageWake = make(chan struct{}, 1)
 	h.docker.wake = make(chan struct{}, 1)
 	return h
 }
@@ -108,7 +112,7 @@ func (h *Handler) Run(ctx context.Context) error {
 		return routine.Every(ctx, journalEvery, func() { h.AdoptJournals(ctx) })
 	}
 	return routine.Group(ctx, journal, h.followNRI, h.nri.after(h.chain.Run), h.nri.after(h.routineUnprotected),
-		h.followDocker, h.routineDocker, h.routineRefused, h.followNomad, h.restorePodmanPorts)
+		h.followDocker, h.routineDocker, h.routineRefused, h.followNomad, h.restorePodmanPorts, h.routineImages)
 }
 
 // LastUnprotected returns the containers that had no rules at the last check.

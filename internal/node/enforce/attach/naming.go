@@ -2,11 +2,11 @@ package attach
 
 import (
 	"maps"
-	"slices"
 	"sync"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/directory"
+	"github.com/bulkhead-firewall/bulkhead/internal/naming"
 	"github.com/bulkhead-firewall/bulkhead/runtimes"
 )
 
@@ -18,40 +18,35 @@ const (
 
 // withNameLabel adds nameLabel to the labels of a container whose service is named after the container.
 func (h *Handler) withNameLabel(namespace, name string, labels identity.Labels) identity.Labels {
-	service, byLabels := h.serviceOf(namespace, name, labels)
-	if byLabels {
+	service := h.serviceOf(namespace, name, labels)
+	if labels[identity.ServiceNameLabel] != "" || naming.IsNamedByLabels(service.Name, labels) {
 		return labels
 	}
 	return withLabel(labels, nameLabel, service.Name)
 }
 
-// withLastingLabels adds labels that identify a container whose name changes with each run. A container keeps an identity
-// that its own labels give it, or that it had under an earlier version.
-func (h *Handler) withLastingLabels(namespace, name string, found runtimes.Found) identity.Labels {
-	service, byLabels := h.serviceOf(namespace, name, found.Labels)
-	keepsIdentity := byLabels || (service.Name == name && h.index.Remembered(service) != nil)
-	if keepsIdentity {
-		return found.Labels
+// withDerivedLabels returns the labels of a container together with those that the daemon adds.
+func (h *Handler) withDerivedLabels(namespace, name string, found runtimes.Found) identity.Labels {
+	labels := h.withDistinctService(namespace, name, h.withLastingLabels(namespace, name, found))
+	if found.Namespace != "" { // a pod of Kubernetes
+		return labels
 	}
-	if found.UnnamedImage != "" {
-		labels := withLabel(found.Labels, identity.UnnamedLabel, identity.LabelValue(found.UnnamedImage))
-		return withLabel(labels, identity.ServiceNameLabel, identity.LabelValue("unnamed-"+found.UnnamedImage))
-	}
-	labels := found.Labels
-	for key, value := range found.NomadLabels {
-		labels = withLabel(labels, key, value)
-	}
-	return labels
+	return h.withNameLabel(namespace, name, labels)
 }
 
-// serviceOf returns the service of a container, and whether its labels determine that.
-func (h *Handler) serviceOf(namespace, name string, labels identity.Labels) (service identity.Service, byLabels bool) {
-	service = identity.ServiceOfPod(namespace, name, identity.Owner{}, labels, h.cfg.LabelOrder)
-	service = h.index.KeptService(&identity.Workload{Namespace: namespace, Name: name, Labels: labels, Service: service})
-	named := slices.ContainsFunc(identity.DefaultLabelOrder, func(key string) bool { return labels[key] != "" && key != "name" })
-	managed := directory.Project(labels) != "" || labels["PODMAN_SYSTEMD_UNIT"] != ""
-	nameIsLabelValue := slices.Contains(slices.Collect(maps.Values(labels)), service.Name)
-	return service, named || managed || nameIsLabelValue
+// withLastingLabels is like [naming.WithLasting], but a container keeps the identity that it had under an earlier version.
+func (h *Handler) withLastingLabels(namespace, name string, found runtimes.Found) identity.Labels {
+	service := h.serviceOf(namespace, name, found.Labels)
+	if service.Name == name && h.index.Remembered(service) != nil {
+		return found.Labels
+	}
+	return naming.WithLasting(service.Name, found.Labels, found.NomadLabels, found.UnnamedImage)
+}
+
+// serviceOf returns the service of a container.
+func (h *Handler) serviceOf(namespace, name string, labels identity.Labels) identity.Service {
+	service := identity.ServiceOfPod(namespace, name, identity.Owner{}, labels, h.cfg.LabelOrder)
+	return h.index.KeptService(&identity.Workload{Namespace: namespace, Name: name, Labels: labels, Service: service})
 }
 
 // projectClaims remembers the project of each service name, also while its first workload is still being added.

@@ -99,7 +99,8 @@ func (p *nriPods) Admit(ctx context.Context, pod nri.Pod) error {
 	name := pod.Namespace + "/" + pod.Name
 	noteStart := func(err error) { p.work.Go(func() { downtime.Files(h.cfg.Socket).NoteStart(name, err) }) }
 	inGrace := h.inGrace()
-	quarantined := downtime.Files(h.cfg.Socket).Quarantines().Cover(pod.ID, name)
+	args := map[string]string{"K8S_POD_NAMESPACE": pod.Namespace, "K8S_POD_NAME": pod.Name}
+	quarantined := downtime.Files(h.cfg.Socket).Quarantines().Cover(api.CNIRequest{ContainerID: pod.ID, Args: args, Labels: pod.Labels})
 	failsClosed := p.FailsClosed() && !inGrace || quarantined
 	err := apirow.Errorf(api.NotReady, "its rules were not active in time")
 	if routine.Wait(ctx, job.done) && p.life.Err() == nil {

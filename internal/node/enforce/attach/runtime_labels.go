@@ -23,7 +23,7 @@ func (h *Handler) identify(ctx context.Context, req api.CNIRequest, record *stor
 	// A known container is getting another interface or was restarted. Reuse its labels, which a runtime never changes.
 	if former != nil {
 		old := former.Record()
-		record.RuntimeLabels = old.RuntimeLabels
+		record.RuntimeLabels, record.Image = old.RuntimeLabels, old.Image
 		if len(old.RuntimeLabels) > 0 {
 			record.Namespace = old.Namespace
 			record.Name = old.Name
@@ -48,13 +48,12 @@ func (h *Handler) nameByRuntime(record *store.Workload, req api.CNIRequest, foun
 	record.RuntimeLabels = found.Labels
 	record.Namespace = cmp.Or(req.Args["K8S_POD_NAMESPACE"], found.Namespace, record.Namespace)
 	record.Name = cmp.Or(req.Args["K8S_POD_NAME"], found.Name, record.Name)
-	if found.Source == "store" || found.Name == "" {
-		return
-	}
-	record.RuntimeLabels = h.withLastingLabels(record.Namespace, record.Name, found)
-	record.RuntimeLabels = h.withDistinctService(record.Namespace, record.Name, record.RuntimeLabels)
-	if found.Namespace == "" { // not a pod of Kubernetes
-		record.RuntimeLabels = h.withNameLabel(record.Namespace, record.Name, record.RuntimeLabels)
+	record.Image = store.ImageCheck{Done: true}
+	switch former := h.dataplane.Lookup(record.ID); {
+	case found.Source == "store" && former != nil:
+		record.Image = former.Record().Image
+	case found.Source != "store" && found.Name != "":
+		h.labelContainer(record, found)
 	}
 }
 

@@ -184,7 +184,7 @@ func (s Switch) open(settings downtime.Settings, request downtime.Request) (rele
 func withoutQuarantined(list []*managedNamespace, quarantines downtime.Quarantines) (others []*managedNamespace, guards map[string]bool) {
 	guards = map[string]bool{}
 	for _, n := range list {
-		if !quarantines.Cover(n.record.ID, "") { // a name could also be that of a workload with ordinary rules
+		if !quarantines.Has(n.record.ID) { // a name could also be that of a workload with ordinary rules
 			others = append(others, n)
 			continue
 		}

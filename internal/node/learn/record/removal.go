@@ -54,7 +54,7 @@ func (r *Recorder) recordRemoval(previous checkpoint) {
 	}
 
 	for _, w := range r.workloads {
-		if r.kept.Cover(w.identity.ID, "") {
+		if r.kept.Has(w.identity.ID) {
 			delete(open, w.period.Workload)
 		}
 	}

@@ -66,6 +66,7 @@ var Fates = map[string]struct {
 	"bucket workloads":      {Disposable, "they end with the node; the ledger has their age, and whether their start was seen"},
 	"bucket names":          {Disposable, "DNS answers to the node's own workloads"},
 	"bucket former owners":  {Disposable, "names late packets on this node"},
+	"key imageNames":        {Disposable, "an exception for the containers of this node, which its status reports"},
 	"key heldDenials":       {Disposable, "rules of the node's own workloads"},
 	"key left":              {Disposable, "describes the node's kernel"},
 	"key clockAnchor":       {Disposable, "describes the node's clock"},

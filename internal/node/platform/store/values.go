@@ -27,6 +27,7 @@ const (
 	Joined          Value = "joined"          // when this node joined its cluster, and the conflicts since
 	ExcludedNodes   Value = "excludedNodes"   // the members that the chart has excluded, and that have not returned
 	HeldDenials     Value = "heldDenials"     // the denials that workloads keep until other nodes have taken them over
+	ImageNames      Value = "imageNames"      // the services of an earlier release that may keep a name from their image
 	CountedUntil    Value = "countedUntil"    // when a daemon last was counting the hits of rules
 )
 

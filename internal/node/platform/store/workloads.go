@@ -20,6 +20,8 @@ type Workload struct {
 
 	// RuntimeLabels are the labels that the container's runtime reported. They apply if the inventory has none.
 	RuntimeLabels identity.Labels `json:"runtimeLabels,omitempty"`
+	// Image says how RuntimeLabels relate to those of the container's image. It is zero in a record of an earlier release.
+	Image ImageCheck `json:"image,omitzero"`
 	// Service is the name of its service when its pod object was deleted. Labels alone do not show the pod's owner.
 	Service string `json:"service,omitempty"`
 	// ServiceAccount is that of its pod object when that was deleted.
@@ -48,6 +50,13 @@ type Workload struct {
 	Search []string `json:"search,omitzero"`
 	// OpenLookups is the reason why its DNS lookups cannot be filtered, if there is one.
 	OpenLookups string `json:"openLookups,omitempty"`
+}
+
+// ImageCheck is the result of comparing the labels of a container with those of its image.
+type ImageCheck struct {
+	Done    bool            `json:"done,omitempty"`
+	Pending bool            `json:"pending,omitempty"` // the engine has not described the image yet
+	Kept    identity.Labels `json:"kept,omitempty"`    // those of the image that still identify the container, as an exception
 }
 
 // PublishedPort is a port of the host that the engine forwards to a workload.

@@ -1,4 +1,4 @@
-package identity
+package naming
 
 import (
 	"cmp"
@@ -7,7 +7,7 @@ import (
 )
 
 // Some tools put the identity of a run in the middle of a name, or in a form of their own. This file has their formats.
-// A format applies only if the name from [generalName] still identifies the run, so a name that was the same in all runs
+// A format applies only if the name from [GeneralName] still identifies the run, so a name that was the same in all runs
 // never changes.
 
 // launch is a workload, with the name of its service by the general rules.
@@ -18,18 +18,19 @@ type launch struct {
 	general string
 }
 
+// Job returns the name that all runs of a workload's job share, or "" if no format applies. general is the result of
+// [GeneralName].
+func Job(pod string, owner Owner, l Labels, general string) string {
+	return launch{pod, owner, Own(l), general}.job()
+}
+
 // job returns the name that all runs of the workload's job share, or "" if no format applies.
 func (x launch) job() string {
 	return cmp.Or(x.argoCDHook(), x.numberedWorkflow(), x.shortenedTask(), x.gitLabJob(), x.giteaJob(), x.gitHubContainer(), x.gitHubPod())
 }
 
-// isLaunched reports whether the name of a workload has one of the formats.
-func (w *Workload) isLaunched() bool {
-	return launch{pod: w.Name, labels: w.Labels, general: w.Name}.job() != ""
-}
-
-// runnerService matches the names that this file gives to the jobs of CI runners. Their numbers identify no run.
-var runnerService = regexp.MustCompile(`^(gitlab-project|(github|gitea|forgejo)-actions)-`)
+// RunnerService matches the names that this file gives to the jobs of CI runners. Their numbers identify no run.
+var RunnerService = regexp.MustCompile(`^(gitlab-project|(github|gitea|forgejo)-actions)-`)
 
 // hookName matches the name that Argo CD gives to a hook: its generateName, at most seven characters of the commit or the
 // chart's version, the phase, and the Unix time. The pods of a hook have neither its generateName nor its annotations.
@@ -37,7 +38,7 @@ var hookName = regexp.MustCompile(
 	`^((.+?)(?:[0-9a-f]{7}|-v?[0-9]+\.[0-9a-z.-]{1,5})-(?:presync|sync|postsync|syncfail))-[0-9]{10}(-.*)?$`)
 
 func (x launch) argoCDHook() string {
-	object := cmp.Or(jobName(x.labels), x.owner.Name, x.pod)
+	object := cmp.Or(JobName(x.labels), x.owner.Name, x.pod)
 	if !strings.Contains(object, "sync") {
 		return ""
 	}
@@ -45,18 +46,18 @@ func (x launch) argoCDHook() string {
 	if m == nil || !strings.HasPrefix(x.general, m[1]) {
 		return ""
 	}
-	return strings.TrimRight(m[2], "-.") + withoutGeneratedParts(m[3])
+	return strings.TrimRight(m[2], "-.") + WithoutGeneratedParts(m[3])
 }
 
-const pipelineRunLabel = "tekton.dev/pipelineRun"
+const PipelineRunLabel = "tekton.dev/pipelineRun"
 
 // numberedWorkflow removes the counter from the name of a run of Argo Workflows or Tekton.
 func (x launch) numberedWorkflow() string {
-	run := cmp.Or(x.labels["workflows.argoproj.io/workflow"], x.labels[pipelineRunLabel], x.labels["tekton.dev/taskRun"])
+	run := cmp.Or(x.labels["workflows.argoproj.io/workflow"], x.labels[PipelineRunLabel], x.labels["tekton.dev/taskRun"])
 	if run == "" || !strings.HasPrefix(x.general+"-", run+"-") {
 		return ""
 	}
-	if stem := strip(ordinalSuffix, run); stem != run {
+	if stem := Strip(OrdinalSuffix, run); stem != run {
 		return stem + x.general[len(run):]
 	}
 	return ""
@@ -66,11 +67,11 @@ func (x launch) numberedWorkflow() string {
 var longHash = regexp.MustCompile(`[0-9a-f]{32,}`)
 
 func (x launch) shortenedTask() string {
-	run, task := x.labels[pipelineRunLabel], x.labels["tekton.dev/pipelineTask"]
+	run, task := x.labels[PipelineRunLabel], x.labels["tekton.dev/pipelineTask"]
 	if run == "" || task == "" || !longHash.MatchString(x.general) {
 		return ""
 	}
-	return strip(ordinalSuffix, withoutGeneratedParts(run)) + "-" + task
+	return Strip(OrdinalSuffix, WithoutGeneratedParts(run)) + "-" + task
 }
 
 var (
@@ -95,7 +96,7 @@ func (x launch) gitLabJob() string {
 	} else if x.labels["com.gitlab.gitlab-runner.job.id"] != "" {
 		role = strings.TrimPrefix(m[2], "-")
 	}
-	return "gitlab-project-" + m[1] + "-" + cmp.Or(strip(ordinalSuffix, role), "build")
+	return "gitlab-project-" + m[1] + "-" + cmp.Or(Strip(OrdinalSuffix, role), "build")
 }
 
 var (
@@ -116,10 +117,10 @@ func (x launch) giteaJob() string {
 	if !strings.Contains(x.general, "-ACTIONS-TASK") {
 		return ""
 	}
-	name := strip(giteaHash, x.pod)
+	name := Strip(giteaHash, x.pod)
 	wasCut := name != x.pod
 	if wasCut && len(name) == giteaCut { // a service container has the beginning of its job's hash there
-		name = strip(hexSuffix, name)
+		name = Strip(hexSuffix, name)
 	}
 	m := giteaName.FindStringSubmatch(name)
 	if m == nil {
@@ -132,7 +133,7 @@ func (x launch) giteaJob() string {
 	}
 	job = longHash.ReplaceAllString(job, "") // Forgejo's name of the workflow
 	parts := []string{m[1], "actions"}
-	for _, part := range strings.FieldsFunc(job, isSeparator) {
+	for _, part := range strings.FieldsFunc(job, IsSeparator) {
 		if part != "JOB" {
 			parts = append(parts, part)
 		}
@@ -140,7 +141,7 @@ func (x launch) giteaJob() string {
 	return strings.ToLower(strings.Join(parts, "-"))
 }
 
-func isSeparator(r rune) bool { return r == '-' || r == '_' || r == '.' }
+func IsSeparator(r rune) bool { return r == '-' || r == '_' || r == '.' }
 
 var (
 	// gitHubName matches the name of a container of GitHub's runner: an ID unless it runs a single step, the letters and

@@ -1,4 +1,4 @@
-package identity
+package naming
 
 import (
 	"regexp"
@@ -10,7 +10,7 @@ import (
 var (
 	replicaSuffix = regexp.MustCompile(`-[bcdfghjklmnpqrstvwxz2456789]{6,10}-[bcdfghjklmnpqrstvwxz2456789]{5}$`)
 	randomSuffix  = regexp.MustCompile(`-[bcdfghjklmnpqrstvwxz2456789]{5}$`)
-	ordinalSuffix = regexp.MustCompile(`-[0-9]{1,4}$`)
+	OrdinalSuffix = regexp.MustCompile(`-[0-9]{1,4}$`)
 	memberInfix   = regexp.MustCompile(`^(.+)-[0-9]{1,4}(-[a-z].*)$`)
 	// The name of a CronJob's Job ends in the scheduled minute. Other Jobs end in a number, a
 	// random string or a hash.
@@ -20,8 +20,8 @@ var (
 
 const uuidPattern = `[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}`
 
-// realWords are parts of real names that look like random suffixes.
-var realWords = map[string]bool{
+// RealWords are parts of real names that look like random suffixes.
+var RealWords = map[string]bool{
 	"-https": true,
 	"-http2": true,
 	"-html5": true,
@@ -59,9 +59,9 @@ func ownerName(pod string, o Owner, l Labels) string {
 	return strings.TrimRight(name[:min(len(name), maxGenerated)], "-.")
 }
 
-// ownerFromLabels returns the owner's name, derived from the labels that its controller sets, or
+// OwnerFromLabels returns the owner's name, derived from the labels that its controller sets, or
 // "".
-func ownerFromLabels(name string, l Labels) string {
+func OwnerFromLabels(name string, l Labels) string {
 	for _, key := range templateHashes {
 		if hash := l[key]; hash != "" {
 			if owner := beforeHash(name, hash); owner != "" {
@@ -69,14 +69,14 @@ func ownerFromLabels(name string, l Labels) string {
 			}
 		}
 	}
-	if job := jobName(l); job != "" {
+	if job := JobName(l); job != "" {
 		return jobOwner(job, l)
 	}
 	if l["statefulset.kubernetes.io/pod-name"] == name {
-		return strip(ordinalSuffix, name)
+		return Strip(OrdinalSuffix, name)
 	}
 	if l["controller-revision-hash"] != "" {
-		return withoutGeneratedSuffix(name)
+		return WithoutGeneratedSuffix(name)
 	}
 	if service := l["com.docker.swarm.service.name"]; service != "" {
 		return service
@@ -98,15 +98,11 @@ func ownerFromLabels(name string, l Labels) string {
 		return strings.TrimPrefix(unit, "container-")
 	}
 	// If the whole name is also the value of a label, a person chose it, and its suffix only looks generated.
-	if s := withoutGeneratedSuffix(name); s != name && !hasLabelValue(name, l) {
+	if s := WithoutGeneratedSuffix(name); s != name && !HasLabelValue(name, l) {
 		return s
 	}
 	return ""
 }
-
-// QualifiedLabel marks a container whose service is named PROJECT.SERVICE because the usual name, PROJECT-SERVICE,
-// collides with a service of another project.
-const QualifiedLabel = "bulkhead.dev/qualified"
 
 func projectService(project, service string, l Labels) string {
 	if l[QualifiedLabel] != "" {
@@ -134,16 +130,16 @@ func beforeHash(pod, hash string) string {
 	return owner
 }
 
-// withoutGeneratedSuffix removes the suffix that a controller appended to a name.
-func withoutGeneratedSuffix(name string) string {
-	if s := strip(replicaSuffix, name); s != name {
+// WithoutGeneratedSuffix removes the suffix that a controller appended to a name.
+func WithoutGeneratedSuffix(name string) string {
+	if s := Strip(replicaSuffix, name); s != name {
 		return s
 	}
-	if realWords[randomSuffix.FindString(name)] {
+	if RealWords[randomSuffix.FindString(name)] {
 		return name
 	}
-	if s := strip(randomSuffix, name); s != name {
-		return strip(cronSuffix, s)
+	if s := Strip(randomSuffix, name); s != name {
+		return Strip(cronSuffix, s)
 	}
 	return name
 }
@@ -152,17 +148,11 @@ func withoutGeneratedSuffix(name string) string {
 // Operators put a member number in job names, as in "db-2-join"; the number is dropped if the part before it ("db") is
 // the value of a label.
 func jobOwner(job string, l Labels) string {
-	if !realWords[runSuffix.FindString(job)] {
-		job = strings.TrimSuffix(strip(runSuffix, job), "-manual")
+	if !RealWords[runSuffix.FindString(job)] {
+		job = strings.TrimSuffix(Strip(runSuffix, job), "-manual")
 	}
-	if m := memberInfix.FindStringSubmatch(job); m != nil && hasLabelValue(m[1], l) {
+	if m := memberInfix.FindStringSubmatch(job); m != nil && HasLabelValue(m[1], l) {
 		return m[1] + m[2]
 	}
 	return job
-}
-
-// IsStateful reports whether the workload is a member of a stateful set: a pod of a StatefulSet, or one that an
-// operator manages individually.
-func (w *Workload) IsStateful() bool {
-	return w.Operated || w.Labels["statefulset.kubernetes.io/pod-name"] != ""
 }
