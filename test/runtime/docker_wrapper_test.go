@@ -136,6 +136,11 @@ func TestDockerQuarantineUnderSwitch(t *testing.T) {
 	if out, err := d.try(d.argv("restart", "web")...); err == nil || !strings.Contains(out, "web is in quarantine") {
 		t.Errorf("restart in quarantine: %v: %s", err, out)
 	}
+	d.docker("run", "--rm", "--name", "web-2", "--label", "app=other", "bb:1", "/bin/sleep", "0")
+	run := d.argv("run", "--rm", "--name", "job", "--label", "bulkhead.dev/service-name=web", "bb:1", "/bin/sleep", "0")
+	if out, err := d.try(run...); err == nil || !strings.Contains(out, "job is in quarantine") {
+		t.Errorf("a new container of the service: %v: %s", err, out)
+	}
 	if out, ok := d.bulkhead("mode", "--all", "learn"); !ok || !strings.Contains(out, "web is in quarantine") {
 		t.Errorf("the switch does not name the container that it leaves stopped: %s", out)
 	}

@@ -35,7 +35,7 @@ func TestNerdctl(t *testing.T) {
 	process := n.spawn("watch", watch...)
 	n.chained("shop")
 
-	labels := map[string]string{"app": "bad", "of": "image"}
+	labels := map[string]string{"app": "bad", "of": "image", "bulkhead.dev/from-image": "of,"}
 	n.start("bad", "shop", "trap : TERM; "+flood)
 	n.start("good", "shop", flood)
 	n.wantWorkload("default/bad", "default/bad", labels)

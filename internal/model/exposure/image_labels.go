@@ -22,7 +22,7 @@ func (s *survey) findImageLimits() map[identity.Service][]string {
 	for _, w := range s.withImageLabels() {
 		for _, p := range s.set.Policies() {
 			describe := func(keys []string) string {
-				return fmt.Sprintf("a permission of the policy %s rests on %s, which %s has from its image; any image can have that label",
+				return fmt.Sprintf("a permission of %s rests on the label %s, which %s has from its image; any image can have it",
 					p.Key(), strings.Join(keys, " and "), s.universe.Words.InSentence(w.Service))
 			}
 			allowing := slices.DeleteFunc(slices.Concat(p.Spec.Ingress, p.Spec.Egress), func(r policy.Rule) bool { return r.Action != policy.ActionAllow })

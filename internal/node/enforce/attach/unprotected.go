@@ -60,6 +60,7 @@ func (h *Handler) routineUnprotected(ctx context.Context) error {
 	for {
 		h.adoptHarmless(ctx)
 		h.warnSwarmVIPs(ctx)
+		h.warnImageNames() // a container may have ended
 		select {
 		case <-ctx.Done():
 			return nil
