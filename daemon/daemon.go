@@ -52,6 +52,8 @@ func (d *Daemon) Run(ctx context.Context) (err error) {
 		return err
 	}
 	defer socket.Close()
+	watchdog, stopWatchdog := d.startWatchdog(ctx)
+	defer stopWatchdog()
 	n.Outage.Open()
 	if err := n.Dataplane.CheckKernel(); err != nil {
 		return err
@@ -87,12 +89,12 @@ func (d *Daemon) Run(ctx context.Context) (err error) {
 		return err
 	}
 	defer closeDataplane()
-	return d.work(ctx, socket)
+	return d.work(ctx, socket, watchdog)
 }
 
 // work runs the components in two groups. The background group outlives the API server and the workloads, so that
 // their last flows and alerts are processed and stored.
-func (d *Daemon) work(ctx context.Context, socket *server.Server) error {
+func (d *Daemon) work(ctx context.Context, socket *server.Server, watchdog *watchdog) error {
 	n := d.node
 	backgroundCtx, stopBackground := context.WithCancel(context.WithoutCancel(ctx))
 	defer stopBackground()
@@ -106,7 +108,8 @@ func (d *Daemon) work(ctx context.Context, socket *server.Server) error {
 	background.Go(func() { n.Kubernetes.Run(backgroundCtx) })
 	n.Kubernetes.CatchUp(ctx)
 
-	err := d.takeOver(ctx)
+	err := d.takeOver(ctx, watchdog)
+	watchdog.started.Store(true)
 	background.Go(func() { n.History.Run(backgroundCtx) })
 	if err == nil {
 		d.log.Info("ready", "node", d.cfg.Node, "count", n.Dataplane.Count(), "took", time.Since(n.Health.StartTime()))
@@ -137,7 +140,7 @@ func (d *Daemon) work(ctx context.Context, socket *server.Server) error {
 }
 
 // takeOver adopts the workloads of the previous daemon and those that started while none was running.
-func (d *Daemon) takeOver(ctx context.Context) error {
+func (d *Daemon) takeOver(ctx context.Context, watchdog *watchdog) error {
 	n := d.node
 	if err := n.Dataplane.Restore(); err != nil {
 		return err
@@ -156,7 +159,7 @@ func (d *Daemon) takeOver(ctx context.Context) error {
 	}
 	n.Observer.ReviewNow() // edges that were held before this start raise no new alert
 	n.Cluster.AnnounceWorkloads()
-	n.Outage.Returned()
+	n.Outage.Returned(watchdog.takeFreeze())
 	return nil
 }
 

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 )
 
 // TestHostDockerKeepsRunning checks after each event that every container runs that would run without Bulkhead.
@@ -139,4 +140,40 @@ func (e estate) bootBroken() {
 		return err
 	})
 	e.sh("! bulkhead status; ! docker exec after true")
+}
+
+// TestHostDockerFrozenDaemon checks that systemd replaces a frozen daemon, and that its rules stay meanwhile.
+func TestHostDockerFrozenDaemon(t *testing.T) {
+	t.Parallel()
+	e := estate{boot(t)}
+	e.prepare()
+	e.sh("apt-get install -qq /share/bulkhead.deb; bulkhead-cni install")
+	e.sh(`docker run -d --stop-signal KILL --name web --label app=web estate nc -ll -p 90 -e echo served
+		docker run -d --stop-signal KILL --name client estate sleep 1000`)
+	const call = "docker exec client nc -w 1 $(docker inspect -f '{{.NetworkSettings.Networks.bridge.IPAddress}}' web) 90 | grep served"
+	e.eventually("a call before the policy", call)
+	e.sh(`echo '{apiVersion: networking.k8s.io/v1, kind: NetworkPolicy, metadata: {name: web}, spec: {podSelector: {matchLabels: {app: web}}}}' |
+		bulkhead policy apply -f - --mode enforce --yes`)
+
+	began := time.Now()
+	e.sh("systemctl kill -s STOP bulkheadd")
+	if out, err := e.try("bulkhead status"); err == nil || !strings.Contains(out, "does not answer") {
+		t.Errorf("status of a frozen daemon: %v: %s", err, out)
+	}
+	for {
+		if _, err := e.try(call); err == nil {
+			t.Fatal("a denied call has passed")
+		}
+		if _, err := e.try("grep 'daemon-down.*it was frozen' /var/log/bulkhead/alerts.jsonl"); err == nil {
+			break
+		}
+		if time.Since(began) > 2*time.Minute {
+			t.Fatal("no alert after two minutes:", e.sh("journalctl -u bulkheadd -n 50"))
+		}
+	}
+	t.Log("the sink had the alert after", time.Since(began))
+	e.sh("bulkhead status; docker run --rm estate true; journalctl -u bulkheadd | grep -m1 'goroutine '")
+
+	// The new daemon outlives the timeout.
+	e.sh("sleep 80; test $(systemctl show -P NRestarts bulkheadd) = 1")
 }

@@ -97,6 +97,8 @@ func TestHostOutage(t *testing.T) {
 	t.Parallel()
 	p := readProcedure(t, "bulkhead")
 	h := boot(t)
+	// The watchdog would end the first outage before a slow machine has followed the procedure.
+	h.sh(`mkdir /etc/systemd/system/bulkheadd.service.d; printf '[Service]\nWatchdogSec=0\n' >/etc/systemd/system/bulkheadd.service.d/frozen.conf`)
 	h.sh(importBusybox + "; apt-get install -qq /share/bulkhead.deb; bulkhead-cni install")
 	h.sh("podman run -d --name web --label app=web --ip 10.88.0.99 localhost/bb:1 nc -ll -p 90 -e echo served")
 	h.sh(`echo '{apiVersion: networking.k8s.io/v1, kind: NetworkPolicy, metadata: {name: web}, spec: {podSelector: {matchLabels: {app: web}}}}' |

@@ -41,9 +41,9 @@ func (m *Monitor) forgetFailedStarts() {
 }
 
 // reportDowntime raises an alert for the time since this node's daemon last worked, which is zero if it is unknown. A
-// short downtime raises none, unless it had consequences.
-func (m *Monitor) reportDowntime(since time.Time, request downtime.Request, startedOpen bool) {
-	var facts, refused []string
+// short downtime raises none, unless it had consequences, or the caller has facts about it.
+func (m *Monitor) reportDowntime(since time.Time, request downtime.Request, startedOpen bool, facts ...string) {
+	var refused []string
 	attempts := 0
 	for _, s := range m.files.FailedStarts() {
 		refused = append(refused, s.Name)

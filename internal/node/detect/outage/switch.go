@@ -12,6 +12,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/desired"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/uninstall"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/auditing"
+	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -92,14 +93,19 @@ func (m *Monitor) applyOrder(ctx context.Context, o *downtime.Order, r api.Apply
 }
 
 // Returned ends the downtime, and reports it. Call it when all workloads have their rules. Until then the request stays,
-// so that a daemon that keeps crashing does not lose it.
-func (m *Monitor) Returned() {
+// so that a daemon that keeps crashing does not lose it. frozenSince is zero unless the watchdog has ended the previous one.
+func (m *Monitor) Returned(frozenSince time.Time) {
 	m.mirrorSwitch()
 	m.beginQuarantines()
 	if err := m.files.Finish(m.request); err != nil {
 		m.env.Log.Error("the request of the emergency switch is not removed", "err", err)
 	}
-	m.reportDowntime(m.lastBeat, m.request, m.startedOpen)
+	if frozenSince.IsZero() {
+		m.reportDowntime(m.lastBeat, m.request, m.startedOpen)
+	} else { // a daemon that hangs only in part keeps writing its heartbeat
+		since := ordered.Earlier(frozenSince, cmp.Or(m.lastBeat, frozenSince))
+		m.reportDowntime(since, m.request, m.startedOpen, "it was frozen, so systemd restarted it")
+	}
 	m.standing.begin(m.env.Now())
 	m.checkSwitch(m.request.On != nil)
 }

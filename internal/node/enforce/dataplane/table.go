@@ -77,6 +77,10 @@ func (t *table) Count() int {
 	return len(t.workloads)
 }
 
+// CheckLiveness returns the number of workloads, or blocks if the daemon hangs. It is the check of the liveness probe and
+// of systemd's watchdog. It waits for no disk, kernel or peer, so that a daemon that is only slow passes.
+func (t *table) CheckLiveness() int { return t.Count() }
+
 // all returns the workloads sorted by ID.
 func (t *table) all() []*workload {
 	t.mu.Lock()

@@ -122,8 +122,7 @@ func (sv *Server) metricsHandler() http.Handler {
 	opts := promhttp.HandlerOpts{MaxRequestsInFlight: maxConcurrentScrapes, Timeout: metricsTimeout / 2}
 	mux.Handle("GET /metrics", promhttp.HandlerFor(sv.registry, opts))
 	mux.HandleFunc("GET /healthz", func(w http.ResponseWriter, _ *http.Request) {
-		// Count takes the lock that a hung daemon holds, so the probe then fails and causes a restart.
-		fmt.Fprintf(w, "ok: %d workloads\n", sv.dataplane.Count())
+		fmt.Fprintf(w, "ok: %d workloads\n", sv.dataplane.CheckLiveness())
 	})
 	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, _ *http.Request) {
 		if why := sv.health.WhyUnready(); why != "" {
