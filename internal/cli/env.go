@@ -10,7 +10,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -26,7 +25,7 @@ const labFolder = "/run/bulkhead-lab"
 
 // Env is the state of one invocation: its standard streams and the values of the shared flags.
 type Env struct {
-	slowWarning, frozenWarning sync.Once // see [watchedTransport]
+	daemon daemonState // see [watchedTransport]
 
 	In          io.Reader
 	Out, Err    io.Writer

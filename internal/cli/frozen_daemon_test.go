@@ -3,6 +3,7 @@ package cli
 import (
 	"context"
 	"errors"
+	"io"
 	"net/http"
 	"strings"
 	"testing"
@@ -52,4 +53,65 @@ func TestOnlyAFrozenDaemonGetsARemedy(t *testing.T) {
 			}
 		})
 	}
+}
+
+// stalledBody is the response of a daemon that freezes after the headers.
+type stalledBody struct{ ctx context.Context }
+
+func (b stalledBody) Read([]byte) (int, error) {
+	<-b.ctx.Done()
+	return 0, b.ctx.Err()
+}
+
+type stallingDaemon struct{}
+
+func (stallingDaemon) RoundTrip(r *http.Request) (*http.Response, error) {
+	return &http.Response{StatusCode: http.StatusOK, Body: io.NopCloser(stalledBody{r.Context()})}, nil
+}
+
+func TestRequestsHaveADeadline(t *testing.T) {
+	const frozen = suspectAfter + slowAfter + frozenAfter
+	for name, c := range map[string]struct {
+		daemon        http.RoundTripper
+		first, second time.Duration
+	}{
+		"frozen":                {slowDaemon{time.Hour}, frozen, stillFrozenAfter},
+		"frozen in a response":  {stallingDaemon{}, frozen, stillFrozenAfter},
+		"slow":                  {slowDaemon{10 * time.Second}, maxRead, maxRead},
+		"stuck in this request": {slowDaemon{0}, maxRead, maxRead},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			env := &Env{Err: io.Discard}
+			client := api.NewClientWithTransport("", env.watched(c.daemon, "bulkhead"))
+			for _, want := range []time.Duration{c.first, c.second} {
+				began := time.Now()
+				_, err := client.Status(t.Context())
+				if !api.HasCode(err, api.NotReady) || !strings.Contains(err.Error(), "systemctl restart bulkheadd") || time.Since(began) != want {
+					t.Errorf("%s: got %v after %v, want a remedy after %v", name, err, time.Since(began), want)
+				}
+			}
+		})
+	}
+}
+
+func TestUnansweredChangeMayTakeEffect(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		env := &Env{Err: io.Discard}
+		client := api.NewClientWithTransport("", env.watched(slowDaemon{time.Hour}, "bulkhead"))
+		if _, err := client.Apply(t.Context(), api.ApplyRequest{}); err == nil || !strings.Contains(err.Error(), "may still take effect") {
+			t.Errorf("got %v", err)
+		}
+	})
+}
+
+func TestWatchWaitsForAFrozenDaemon(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		env := &Env{Err: io.Discard, Watch: true}
+		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
+		defer cancel()
+		_, err := api.NewClientWithTransport("", env.watched(slowDaemon{2 * time.Hour}, "bulkhead")).Status(ctx)
+		if ctx.Err() == nil {
+			t.Errorf("it gave up: %v", err)
+		}
+	})
 }

@@ -27,6 +27,10 @@ var corrections = []*correction{
 		result: "A service is `open` instead of `enforced` if one of its workloads is not isolated, or if its next one would not be.",
 	},
 	{
+		since: "v0.9.0", commands: "all that ask the daemon",
+		result: "They fail after half a minute if [the daemon is frozen](../reference/host.md#a-frozen-daemon), except with `--follow` and `--watch`.",
+	},
+	{
 		since: "v0.9.0", commands: "`exposure`",
 		result: "It also lists the built-in permissions of a workload for itself, and of the node's processes for the ports of probes.",
 		explains: func(d difference) bool {
