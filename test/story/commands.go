@@ -176,8 +176,8 @@ var commands = []*action{
 		asks := g.pick("alerts", "protect --dry-run")
 		return g.regret(0.4, "stranger "+c.String(), g.command(project, "%s", asks), "follow "+g.pick("allow", "allow", "deny")+" 0")
 	}},
-	// Decide the latest alert about a denial, by its ID alone.
-	{name: "decide-alert", args: "allow|deny", weight: 3, take: (*player).decideAlert, draw: func(g *generator) []string {
+	// Decide the latest alert about a denial, or about a held call, by its ID alone.
+	{name: "decide-alert", args: "allow|deny [held]", weight: 3, take: (*player).decideAlert, draw: func(g *generator) []string {
 		return g.only(!g.team, g.regret(0.4, "stranger "+g.callThat(no).String(), "decide-alert "+g.pick("allow", "allow", "deny"))...)
 	}},
 }
@@ -323,7 +323,11 @@ func (p *player) asTyped(words []string) []string {
 }
 
 func (p *player) decideAlert(args []string) {
-	if list := filter(p.terminal.alerts(), func(a alert) bool { return a.Kind == "denied" }); len(list) > 0 {
+	kind := "denied"
+	if slices.Contains(args, "held") {
+		kind = "new-edge"
+	}
+	if list := filter(p.terminal.alerts(), func(a alert) bool { return a.Kind == kind }); len(list) > 0 {
 		p.run(strings.Fields(args[0]+" "+list[len(list)-1].ID+p.out()), false)
 	}
 }

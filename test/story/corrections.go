@@ -27,6 +27,14 @@ var corrections = []*correction{
 		result: "A service is `open` instead of `enforced` if one of its workloads is not isolated, or if its next one would not be.",
 	},
 	{
+		since: "v0.9.0", commands: "`allow ID`, `deny ID`",
+		result: "They decide a held call to a DNS name, instead of exiting with 3.",
+		explains: func(d difference) bool {
+			return strings.HasPrefix(d.step, "decide-alert ") && strings.HasSuffix(d.step, " held") && d.exits(3, 0)
+		},
+		leaves: otherVerdicts,
+	},
+	{
 		since: "v0.9.0", commands: "all that ask the daemon",
 		result: "They fail after half a minute if [the daemon is frozen](../reference/host.md#a-frozen-daemon), except with `--follow` and `--watch`.",
 	},

@@ -150,3 +150,19 @@ func sameServer(learned *flow.Edge, e alert.Edge) bool {
 	isServerAddr := func(s flow.Seen[netip.Addr]) bool { return s.What.String() == e.Server }
 	return learned.Server.Kind == identity.World && slices.ContainsFunc(learned.Addrs.Items, isServerAddr)
 }
+
+// WithAddress returns an edge whose server is a service or an address. That of a held call can be a DNS name, which gets
+// an address that the client has called. Any other edge is returned as it is.
+func (am *Manager) WithAddress(a *alert.Alert, e alert.Edge) alert.Edge {
+	_, serviceErr := identity.ParseService(e.Server)
+	_, addrErr := netip.ParseAddr(e.Server)
+	if serviceErr == nil || addrErr == nil {
+		return e
+	}
+
+	learned := edgeOfAlert(am.observer.AllEdges().Edges(), a, e)
+	if learned != nil && learned.Server.Kind == identity.World && learned.Server.Name == e.Server && len(learned.Addrs.Items) > 0 {
+		e.Name, e.Server = e.Server, learned.Addrs.Items[0].What.String()
+	}
+	return e
+}

@@ -3,7 +3,6 @@ package query
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -186,6 +185,7 @@ func (q *Service) patchEdge(b *patch.Builder, r *api.PatchRequest, a *alert.Aler
 	view := b.Writer.View
 	words := directory.WordsOf(view)
 	name := fmt.Sprintf("%s → %s %s/%d", words.Name(alerting.ClientOf(a, e)), words.Name(e.Server), e.Protocol, e.Port)
+	e = q.Alerting.WithAddress(a, e)
 	c, err := q.connectionOf(view, a, e)
 	if err != nil {
 		b.Obstaclef("%s: %v", name, err)
@@ -283,11 +283,15 @@ func (q *Service) connectionOf(view *identity.View, a *alert.Alert, e alert.Edge
 		}
 	}
 
-	clients, clientErr := alerting.Peers(view, client, 0)
-	servers, serverErr := alerting.Peers(view, e.Server, e.Port)
-	if clientErr != nil || serverErr != nil {
-		return policy.Connection{}, errors.New("one of them has no workload now; write the rule by hand")
+	clients, err := alerting.Peers(view, client, 0)
+	if err != nil {
+		return policy.Connection{}, fmt.Errorf("%s is no longer known; write the rule by hand", directory.WordsOf(view).Name(client))
 	}
+	servers, err := alerting.Peers(view, e.Server, e.Port)
+	if err != nil {
+		return policy.Connection{}, fmt.Errorf("%s is no longer known; write the rule by hand", directory.WordsOf(view).Name(e.Server))
+	}
+
 	// "node" and "dns" are those of the other end.
 	c := alerting.ConnectionOf(clients[0], servers[0], e)
 	c.Server = resolve.OwnResolver(view, c.Client.Workload, c.Server)
