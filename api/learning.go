@@ -35,6 +35,8 @@ type ServiceLearning struct {
 	Unsettled []string `json:"unsettled,omitempty"`
 
 	EnoughTraffic bool `json:"enoughTraffic,omitempty"` // it has enough traffic, even if it is not ready for another reason
+	// OnlyRestarted means that its running containers were seen to restart, but not to start for the first time.
+	OnlyRestarted bool `json:"onlyRestarted,omitempty"`
 
 	RunOf      string `json:"runOf,omitempty"`      // the job of which it is, or by its name may be, a single run
 	CertainRun bool   `json:"certainRun,omitempty"` // more than its name shows that

@@ -27,6 +27,8 @@ type Unprotected struct {
 	Open        int       `json:"open,omitempty"`        // open TCP connections, counted once for each peer and port
 	Ends        []string  `json:"ends,omitempty"`        // the open connections that its rules would close
 	Error       string    `json:"error,omitempty"`       // why it could not be adopted
+
+	Recreation *Recreation `json:"recreation,omitempty"` // as in [Workload]
 }
 
 // AdoptRequest selects running containers that should get rules.

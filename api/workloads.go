@@ -43,11 +43,24 @@ type Workload struct {
 
 	Engine  string `json:"engine,omitempty"`  // "docker", or empty
 	Restart string `json:"restart,omitempty"` // for Docker: the command that restarts it and the containers that share its network
+	// Recreation is set if Compose has created it and the containers that share its network.
+	Recreation *Recreation `json:"recreation,omitempty"`
 
 	UnguardedCause string `json:"unguardedCause,omitempty"` // Unguarded, in a text that workloads can share
 	// Capabilities are those of NET_RAW and NET_ADMIN that its processes have or can gain. They are reported only in a
 	// status, for a workload without a guard, and are absent if the daemon sees none of its processes.
 	Capabilities []string `json:"capabilities,omitzero"`
+}
+
+// Recreation has the arguments with which Compose replaces some containers by new ones. The daemon takes them from the
+// containers, and does not read the files.
+type Recreation struct {
+	Project   string         `json:"project"`
+	Directory string         `json:"directory"`
+	Files     []string       `json:"files"`              // absolute paths
+	EnvFiles  []string       `json:"envFiles,omitempty"` // absolute paths
+	Version   string         `json:"version,omitempty"`  // of Compose
+	Replicas  map[string]int `json:"replicas"`           // by the name of each service in the files
 }
 
 // Front is a Kubernetes Service in the namespace of the workloads that it selects.

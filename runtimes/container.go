@@ -25,6 +25,9 @@ type Container struct {
 	Search      []string     // the search list that Docker configured; nil if it is not known
 	Since       time.Time    // when it was created or started; zero if unknown
 
+	// RestartOf is when a container of Docker was created, if it is about to start and has run before.
+	RestartOf time.Time
+
 	// NetworkMode is "none" or "container:ID" for a container to which its engine gave no network of its own.
 	NetworkMode string
 

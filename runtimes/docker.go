@@ -61,6 +61,26 @@ func (s *Sources) DockerContainer(ctx context.Context, id string) (Container, bo
 	return s.docker.container(ctx, id)
 }
 
+// DockerContainers lists the running containers of Docker. They have only an ID, a Name, Labels and Docker's NetworkMode.
+func (s *Sources) DockerContainers(ctx context.Context) (out []Container, err error) {
+	if s.docker == nil || s.docker.absent() {
+		return nil, nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, answerWait)
+	defer cancel()
+	list, err := s.docker.list(ctx)
+	for _, l := range list {
+		c := Container{ID: l.ID, Found: Found{Labels: UserLabels(l.Labels)}, NetworkMode: l.HostConfig.NetworkMode}
+		for _, name := range l.Names {
+			if strings.LastIndex(name, "/") == 0 {
+				c.Name = name[1:]
+			}
+		}
+		out = append(out, c)
+	}
+	return out, err
+}
+
 // DockerStart describes the container that Docker's runtime wrapper sent as the runtimeConfig of an ADD. ok is false for
 // the requests of other runtimes. addrs returns the container's addresses.
 func DockerStart(runtimeConfig []byte, addrs func() []netip.Addr) (c Container, ok bool) {
@@ -75,6 +95,9 @@ func DockerStart(runtimeConfig []byte, addrs func() []netip.Addr) (c Container, 
 		ports = ports.withProxied(addrs())
 	}
 	c = sent.Docker.describe("docker", ports)
+	if sent.Docker.HasBeenStartedBefore {
+		c.RestartOf = sent.Docker.Created
+	}
 	if sent.Docker.HostConfig.NetworkMode == "none" && len(addrs()) == 0 {
 		c.NetworkMode = "none"
 	}

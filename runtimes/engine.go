@@ -38,6 +38,9 @@ type inspected struct {
 		Pid       int
 		StartedAt time.Time
 	}
+	Created              time.Time
+	HasBeenStartedBefore bool // only the runtime wrapper sends it
+
 	ResolvConfPath string
 	ResolvConf     string // the content of that file; only the runtime wrapper sends it
 	HostConfig     struct {
@@ -196,13 +199,24 @@ func (i *inspected) addrs() (addrs []netip.Addr) {
 
 // running lists the IDs of the running containers.
 func (e engine) running(ctx context.Context) ([]string, error) {
-	var list []struct {
-		ID string `json:"Id"`
-	}
-	_, err := e.get(ctx, "/containers/json", &list)
+	list, err := e.list(ctx)
 	ids := make([]string, 0, len(list))
 	for _, c := range list {
 		ids = append(ids, c.ID)
 	}
 	return ids, err
+}
+
+// listed is the relevant part of an element of the response to GET /containers/json.
+type listed struct {
+	ID         string   `json:"Id"`
+	Names      []string // its own as /NAME, and each link to it as /OTHER/ALIAS
+	Labels     map[string]string
+	HostConfig struct{ NetworkMode string }
+}
+
+// list returns the running containers. Unlike an inspection, it does not wait for one that is starting or stopping.
+func (e engine) list(ctx context.Context) (list []listed, err error) {
+	_, err = e.get(ctx, "/containers/json", &list)
+	return list, err
 }

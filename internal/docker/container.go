@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 	"unicode/utf8"
 
 	"golang.org/x/sys/unix"
@@ -29,9 +30,10 @@ const (
 
 // container is the state that dockerd stores for a container. The fields have the names that Docker's API uses.
 type container struct {
-	ID     string
-	Name   string // with a leading slash
-	Config struct {
+	ID      string
+	Name    string // with a leading slash
+	Created time.Time
+	Config  struct {
 		Labels          map[string]string
 		Image           string
 		Env             []string // only the variables that identify a task of Nomad
@@ -39,6 +41,7 @@ type container struct {
 	}
 	State struct {
 		Running, Restarting bool
+		Pid                 int
 		Error               string // why the last start failed
 	}
 	HasBeenStartedBefore, HasBeenManuallyStopped bool
@@ -146,17 +149,23 @@ func (c container) restarts() bool {
 }
 
 // needs reports whether the container only works while another one runs, because it shares a namespace or has a link.
-func (c container) needs(other container) bool {
-	is := func(ref string) bool { return ref == other.ID || strings.TrimPrefix(ref, "/") == other.name() }
+func (c container) needs(other container) bool { return slices.ContainsFunc(c.references(), other.is) }
+
+// is reports whether a reference names the container.
+func (c container) is(ref string) bool { return ref == c.ID || ref == c.name() }
+
+// references returns the IDs or names of the containers that it needs.
+func (c container) references() (refs []string) {
 	for _, mode := range []string{c.HostConfig.NetworkMode, c.HostConfig.PidMode, c.HostConfig.IpcMode} {
-		if ref, shared := strings.CutPrefix(mode, "container:"); shared && is(ref) {
-			return true
+		if ref, shared := strings.CutPrefix(mode, "container:"); shared {
+			refs = append(refs, strings.TrimPrefix(ref, "/"))
 		}
 	}
-	return slices.ContainsFunc(c.HostConfig.Links, func(link string) bool {
+	for _, link := range c.HostConfig.Links {
 		ref, _, _ := strings.Cut(link, ":")
-		return is(ref)
-	})
+		refs = append(refs, strings.TrimPrefix(ref, "/"))
+	}
+	return refs
 }
 
 func readJSON(file string, into any) error {

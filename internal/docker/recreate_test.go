@@ -6,6 +6,17 @@ import (
 	"testing"
 )
 
+// Labels of Compose and Swarm.
+const (
+	projectLabel     = "com.docker.compose.project"
+	serviceLabel     = "com.docker.compose.service"
+	oneOffLabel      = "com.docker.compose.oneoff"
+	workingDirLabel  = "com.docker.compose.project.working_dir"
+	configFilesLabel = "com.docker.compose.project.config_files"
+	envFilesLabel    = "com.docker.compose.project.environment_file"
+	swarmLabel       = "com.docker.swarm.service.name"
+)
+
 func TestRecreateAdvice(t *testing.T) {
 	dir := t.TempDir()
 	write(t, dir+"/deploy/compose.yaml", "")

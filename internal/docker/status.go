@@ -13,7 +13,7 @@ type Level int
 
 const (
 	OK      Level = iota
-	Risk          // containers start and wait for their rules, but depend on daemon.json
+	Risk          // containers start and wait for their rules, but depend on daemon.json or have lost their network
 	Warning       // a setup that cannot be checked, or cannot wait for rules
 	Failure       // containers do not start, or start without waiting for their rules
 )
@@ -29,7 +29,8 @@ const (
 	restartCommand = "systemctl restart docker, which restarts its containers too"
 )
 
-// Check reports whether Docker waits for rules, which containers bypass that, and which depend on daemon.json.
+// Check reports whether Docker waits for rules, which containers bypass that, which depend on daemon.json, and which have
+// lost a shared network.
 func (d *Daemon) Check(ctx context.Context) []Finding {
 	h, err := d.inspect(ctx)
 	if err != nil {
@@ -47,7 +48,7 @@ func (d *Daemon) Check(ctx context.Context) []Finding {
 		}
 		return waits[name]
 	}
-	out := h.checkRegistration(all)
+	out := append(h.checkRegistration(all), checkCutOff(all)...)
 	if !runtimeWaits(h.active.DefaultRuntime) {
 		return append(out, h.bypassed())
 	}

@@ -27,6 +27,10 @@ var corrections = []*correction{
 		result: "A service is `open` instead of `enforced` if one of its workloads is not isolated, or if its next one would not be.",
 	},
 	{
+		since: "v0.9.0", commands: "`protect`, `bulkhead-cni install`",
+		result: "For a start that was not seen, they advise [recreating the containers of Compose](../reference/engines.md#restart-or-recreate) instead of a restart.",
+	},
+	{
 		since: "v0.9.0", commands: "`allow ID`, `deny ID`",
 		result: "They decide a held call to a DNS name, instead of exiting with 3.",
 		explains: func(d difference) bool {

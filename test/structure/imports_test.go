@@ -91,6 +91,7 @@ var groups = []group{
 		{"internal/files", []string{"api"}},
 		{"internal/idle", nil},
 		{"internal/ordered", nil},
+		{"internal/restart", []string{"api"}},
 		{"internal/text", nil},
 		{"internal/version", nil},
 		{"internal/lab", []string{"api", "holder", "identity", "kube", "policy", "internal/kernel", "internal/protocol", "internal/testkit"}},
@@ -99,7 +100,7 @@ var groups = []group{
 }
 
 // shared lists the layers that every package may import.
-var shared = []string{"internal/files", "internal/ordered", "internal/published", "internal/text"}
+var shared = []string{"internal/files", "internal/ordered", "internal/published", "internal/restart", "internal/text"}
 
 // ruleOf returns the rule of a layer.
 func ruleOf(name string) (layerRule, bool) {

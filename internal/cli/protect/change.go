@@ -158,6 +158,7 @@ func gainsOf(e *api.Effect) *api.Effect {
 // addOutlook adds the accepted risks of some steps, and what happens to a call that is missing.
 func (r *run) addOutlook(c *Change, steps []*rollout.Step) {
 	unready := map[string][]string{} // by risk
+	var learned []string
 	for _, s := range r.Report.Services {
 		for _, step := range steps {
 			if !slices.Contains(step.Services, s.Name) {
@@ -169,6 +170,9 @@ func (r *run) addOutlook(c *Change, steps []*rollout.Step) {
 
 			// The other steps write only what the user has allowed or answered.
 			restsOnTraffic := enforces || step.Tries() || step.Action == rollout.Narrow
+			if restsOnTraffic {
+				learned = ordered.Union(learned, []string{s.Name})
+			}
 			for _, b := range s.Accepted {
 				switch {
 				case missingCalls[b.Risk] != "" && restsOnTraffic:
@@ -178,6 +182,9 @@ func (r *run) addOutlook(c *Change, steps []*rollout.Step) {
 				}
 			}
 		}
+	}
+	if warning, restarted := r.Facts.OnlyRestarted(learned); len(restarted) > 0 {
+		c.Risks, c.OnlyRestarted = append(c.Risks, r.invoked(warning)), r.Facts.Words.Names(restarted)
 	}
 	for i, s := range c.Accepted {
 		c.Accepted[i] = r.invoked(s)

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"net/url"
-	"os"
 	"slices"
 
 	corev1 "k8s.io/api/core/v1"
@@ -14,18 +13,6 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/model/rollout"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 )
-
-// maxComposeFile limits the size of a Compose file that is read, in bytes.
-const maxComposeFile = 4 << 20
-
-// readSmall returns the content of a file, or nil unless it is a readable regular file of at most maxComposeFile bytes.
-func readSmall(path string) []byte {
-	if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() || info.Size() > maxComposeFile {
-		return nil
-	}
-	data, _ := os.ReadFile(path)
-	return data
-}
 
 // advisor asks the daemon for proposals and previews.
 type advisor struct{ env *cli.Env }

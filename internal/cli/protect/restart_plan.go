@@ -10,8 +10,8 @@ import (
 	"k8s.io/apimachinery/pkg/util/intstr"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
-	"github.com/bulkhead-firewall/bulkhead/internal/model/restart"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/rollout"
+	"github.com/bulkhead-firewall/bulkhead/internal/restart"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/advice"
 )
 
@@ -136,6 +136,7 @@ func (r *run) addRestarts(s *Summary) {
 			byDowntime[x.Downtime] = append(byDowntime[x.Downtime], x.Service)
 		}
 	}
+	s.RestartCost = r.Facts.RestartCost(slices.Concat(byDowntime[false], byDowntime[true]), r.Opts.Kubernetes)
 	for _, downtime := range []bool{false, true} {
 		if services := byDowntime[downtime]; len(services) > 0 {
 			line := strings.Join(r.Facts.RestartAll(services, r.Opts.Kubernetes), " && ")

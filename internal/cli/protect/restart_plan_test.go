@@ -1,6 +1,7 @@
 package protect
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
@@ -67,12 +68,58 @@ func TestRestartsArePrintedTogether(t *testing.T) {
 waiting  default/a, default/b, default/c: the start was not seen
   to accept the risk: bulkhead protect -A --accept start
 
-Wait for the next deployment, or restart them, but a restart ends open connections, and data outside volumes can be lost.
+Wait for the next deployment, or restart them, but a restart in place ends open connections, and keeps the files, so calls of a first start stay unseen until you recreate the container.
 With downtime:
   run: docker restart a-1 && docker restart b-1 && docker restart c-1
 `
 	if out.String() != want {
 		t.Errorf("got:%swant:%s", &out, want)
+	}
+}
+
+// composeRun returns a run over shop/app, which Compose can recreate, and shop/db, which it cannot.
+func composeRun(out *strings.Builder) *run {
+	recreation := func(service string) *api.Recreation {
+		return &api.Recreation{Project: "shop", Directory: "/s", Files: []string{"/s/c.yaml"}, Replicas: map[string]int{service: 1}}
+	}
+	f := &rollout.Facts{Workloads: []api.Workload{
+		{Name: "app-1", Service: "shop/app", Restart: "docker restart app-1", Recreation: recreation("app")},
+		{Name: "db-1", Service: "shop/db", Restart: "docker restart db-1", Recreation: recreation("db")},
+	}}
+	f.CheckRecreations(func(r *api.Recreation) bool { return r.Replicas["app"] > 0 })
+	env := cli.NewEnv(nil, out, out)
+	env.Output = "table"
+	return &run{env: env, Run: &rollout.Run{Opts: &rollout.Options{Scope: command.Protect().Flag("-A")}, Facts: f, Report: &rollout.Report{}}}
+}
+
+const recreateApp = "docker compose -p shop --project-directory /s -f /s/c.yaml up -d --force-recreate --no-deps -- app"
+
+func TestRestartAdviceHasItsOwnCost(t *testing.T) {
+	for service, want := range map[string]string{"shop/app": recreateApp, "shop/db": "docker restart db-1"} {
+		r := composeRun(new(strings.Builder))
+		r.Report.Restarts = []rollout.Restart{{Service: service, Downtime: true}}
+		s := r.result().Summary
+		losesData := strings.Contains(s.RestartCost, "data outside volumes")
+		if got := s.Restarts[0].Advice[0].Command; got != want || losesData != (want == recreateApp) {
+			t.Errorf("%s: got %q with the cost %q, want %q", service, got, s.RestartCost, want)
+		}
+	}
+}
+
+func TestConfirmationNamesServicesThatOnlyRestarted(t *testing.T) {
+	var out strings.Builder
+	r := composeRun(&out)
+	r.Facts.Learning = map[string]api.ServiceLearning{"shop/app": {OnlyRestarted: true}, "shop/db": {OnlyRestarted: true}, "shop/other": {OnlyRestarted: true}}
+	r.Report.Services = []*rollout.Service{{Name: "shop/app"}, {Name: "shop/db"}, {Name: "shop/new"}, {Name: "shop/other"}}
+
+	var c Change
+	r.addOutlook(&c, []*rollout.Step{{Action: rollout.Enforce, Services: []string{"shop/app", "shop/db", "shop/new"}}})
+	printContent(cli.NewView(&out, cli.Platform{}, false), &c)
+	if !slices.Equal(c.OnlyRestarted, []string{"shop/app", "shop/db"}) || !strings.Contains(out.String(), "only a restart of shop/app, shop/db was seen") {
+		t.Fatalf("got %q and the text:\n%s", c.OnlyRestarted, &out)
+	}
+	if a := c.Risks[0].Advice; len(a) != 1 || a[0].Command != recreateApp || !slices.Equal(a[0].Services, []string{"shop/app"}) {
+		t.Errorf("got the advice %+v, want only that to recreate shop/app", a)
 	}
 }
 

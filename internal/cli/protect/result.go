@@ -34,6 +34,7 @@ type Change struct {
 	Unready       []Unready      `json:"unready,omitempty"`
 	BlocksMissing bool           `json:"blocksMissing,omitempty"` // a call that the policies lack will be blocked
 	AlertsMissing bool           `json:"alertsMissing,omitempty"` // such a call of other services will only raise an alert
+	OnlyRestarted []string       `json:"onlyRestarted,omitempty"` // the services whose first start was not seen; Risks has the remedy
 
 	Outcome Outcome `json:"outcome"`
 }
@@ -116,8 +117,9 @@ type Summary struct {
 	Blocked       []Blocked `json:"blocked,omitempty"`
 	MoreUndecided int       `json:"moreUndecided,omitempty"` // the number of those that are details
 
-	Restarting []string       `json:"restarting,omitempty"` // the services whose pods are being replaced
-	Restarts   []RestartGroup `json:"restarts,omitempty"`
+	Restarting  []string       `json:"restarting,omitempty"` // the services whose pods are being replaced
+	Restarts    []RestartGroup `json:"restarts,omitempty"`
+	RestartCost string         `json:"restartCost,omitempty"` // what those commands take away
 
 	Decisions Decisions `json:"decisions,omitzero"`
 

@@ -17,6 +17,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/rollout"
+	"github.com/bulkhead-firewall/bulkhead/internal/restart"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/proposal"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/advice"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
@@ -221,6 +222,7 @@ func (r *run) load(ctx context.Context, assess bool) (err error) {
 		return err
 	}
 	r.Facts.UseWordsOf(r.env.Platform())
+	r.Facts.CheckRecreations(restart.Reproducible)
 	if r.Facts.Emergency && assess {
 		return errEmergency
 	}
@@ -228,7 +230,7 @@ func (r *run) load(ctx context.Context, assess bool) (err error) {
 		r.env.Warn("the emergency switch is on, so no policy is enforced until you run: bulkhead mode --lift")
 	}
 	if assess {
-		r.Facts.FindUnseen(readSmall)
+		r.Facts.FindUnseen(restart.ReadFile)
 		r.assess()
 	} else {
 		r.begin(rollout.NewReport())

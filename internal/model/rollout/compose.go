@@ -12,7 +12,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/directory"
-	"github.com/bulkhead-firewall/bulkhead/internal/model/restart"
+	"github.com/bulkhead-firewall/bulkhead/internal/restart"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -122,7 +122,7 @@ func (f *Facts) unseenBlockers(m api.ServiceMode) []Blocker {
 func (f *Facts) startUnseen(project, name string) (commands []string) {
 	for _, u := range f.unprotected {
 		if s, err := identity.ParseService(u.Service); err == nil && directory.IsNamed(s, project, name) {
-			commands = append(commands, u.Restart)
+			commands = append(commands, restart.Command(restart.Container{Restart: u.Restart, Recreation: f.recreation(u.Recreation)}))
 		}
 	}
 	if len(commands) > 0 {

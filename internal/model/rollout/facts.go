@@ -37,6 +37,8 @@ type Facts struct {
 	gone      map[string]bool           // the services that Modes omits
 	unseen    map[string]unseenServices // by Compose project
 
+	isSafeRecreation func(*api.Recreation) bool // may be nil
+
 	unprotected []api.Unprotected // on the node that answers
 	warnings    []api.Warning     // of that node
 	sweeps      []alert.Alert

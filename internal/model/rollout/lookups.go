@@ -103,7 +103,8 @@ func (f *Facts) lookupObstacle(o *Options, row api.ServiceLookups, missing []api
 	case !row.StartSeen:
 		remedy := Sayf("only its next run does")
 		if restart := f.restarting(row.Service, o.Kubernetes).Advice; len(restart) > 0 {
-			remedy = Sayf("only a restart does, such as its next rollout; %s; to restart it now: %s", RestartCost, Suggestion{Advice: restart[0]})
+			remedy = Sayf("only a restart does, such as its next rollout; %s; to restart it now: %s",
+				f.RestartCost([]string{row.Service}, o.Kubernetes), Suggestion{Advice: restart[0]})
 		}
 		return Sayf("its lookups were not seen from its start, and clients cache addresses, so neither waiting nor --accept helps; "+
 			"%s; if that does not help, see: %s", remedy, Inspect("bulkhead doctor"))

@@ -116,7 +116,9 @@ func (e *Engine) list(w http.ResponseWriter, _ *http.Request) {
 
 	list := []Object{}
 	for _, id := range slices.Sorted(maps.Keys(e.containers)) {
-		list = append(list, Object{"Id": id})
+		c := e.containers[id]
+		config, _ := c["Config"].(Object)
+		list = append(list, Object{"Id": id, "Names": []any{c["Name"]}, "Labels": config["Labels"], "HostConfig": c["HostConfig"]})
 	}
 	e.respondLocked(w, http.StatusOK, list)
 }

@@ -109,6 +109,7 @@ func (h *Handler) prepare(ctx context.Context, a attachment) (p *plan, err error
 	}
 	p.record.StartSeen = a.startSeen
 	p.record.JustStarted = a.justStarted
+	p.record.OnlyRestarted = h.isOnlyRestart(&a)
 	if !a.startSeen {
 		p.record.Started = a.container.Since
 	}

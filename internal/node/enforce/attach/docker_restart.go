@@ -3,7 +3,6 @@ package attach
 import (
 	"cmp"
 	"context"
-	"iter"
 	"maps"
 	"slices"
 	"strings"
@@ -14,9 +13,9 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/directory"
 	"github.com/bulkhead-firewall/bulkhead/internal/docker"
-	"github.com/bulkhead-firewall/bulkhead/internal/model/restart"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/routine"
 	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
+	"github.com/bulkhead-firewall/bulkhead/internal/restart"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 	"github.com/bulkhead-firewall/bulkhead/runtimes"
 )
@@ -39,7 +38,7 @@ func (n *networkless) set(id string, c runtimes.Container) {
 	if n.byID == nil {
 		n.byID = map[string]runtimes.Container{}
 	}
-	n.byID[id] = runtimes.Container{Found: runtimes.Found{Name: c.Name, Labels: c.Labels}, NetworkMode: c.NetworkMode}
+	n.byID[id] = runtimes.Container{ID: id, Found: runtimes.Found{Name: c.Name, Labels: c.Labels}, NetworkMode: c.NetworkMode}
 }
 
 func (n *networkless) has(id string) bool {
@@ -55,37 +54,26 @@ func (n *networkless) clear() {
 	n.byID = nil
 }
 
-// sharers returns the sorted names of the containers that use the network of a container.
-func (n *networkless) sharers(id, name string) []string {
+func (n *networkless) list() []runtimes.Container {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	var sharers []string
-	for _, c := range n.byID {
-		if c.NetworkMode == "container:"+id || c.NetworkMode == "container:"+name {
-			sharers = append(sharers, c.Name)
-		}
-	}
-	slices.Sort(sharers)
-	return sharers
+	return slices.Collect(maps.Values(n.byID))
 }
 
 // Sharers returns the names of the containers of Docker that use the network of each workload of a view, by its ID.
 func (h *Handler) Sharers(view *identity.View) map[string][]string {
-	n := &h.docker.networkless
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	return sharersByOwner(view, maps.Values(n.byID))
+	return sharersByOwner(view, h.docker.networkless.list())
 }
 
 // PodmanSharers is like [Handler.Sharers] for Podman. It starts Podman's service.
 func (h *Handler) PodmanSharers(ctx context.Context, view *identity.View) map[string][]string {
 	list, _ := h.runtimes.PodmanSharers(ctx, h.isAttached) // the search for containers without rules reports a failure
-	return sharersByOwner(view, slices.Values(list))
+	return sharersByOwner(view, list)
 }
 
-func sharersByOwner(view *identity.View, containers iter.Seq[runtimes.Container]) map[string][]string {
+func sharersByOwner(view *identity.View, containers []runtimes.Container) map[string][]string {
 	out := map[string][]string{}
-	for c := range containers {
+	for _, c := range containers {
 		owner, shares := strings.CutPrefix(c.NetworkMode, "container:")
 		if w := cmp.Or(view.Workload(owner), view.Find(policy.DefaultNamespace, owner)); shares && w != nil {
 			out[w.ID] = ordered.Union(out[w.ID], directory.SharerNames(c.Name, c.Labels))
@@ -94,16 +82,46 @@ func sharersByOwner(view *identity.View, containers iter.Seq[runtimes.Container]
 	return out
 }
 
-// Describe adds the facts about a workload's engine to an API row.
-func (h *Handler) Describe(row *api.Workload) {
-	if w := h.dataplane.Lookup(row.ID); w != nil && w.Record().Engine == fromDocker {
-		row.Engine = fromDocker
-		row.Restart = restart.Command(restart.Container{
-			Engine:  restart.Docker,
-			Name:    row.Name,
-			Labels:  row.Labels,
-			Sharers: h.docker.networkless.sharers(row.ID, row.Name),
-		})
+// Describer returns a function that adds the facts about a workload's engine to an API row. It serves one request.
+func (h *Handler) Describer(ctx context.Context) func(*api.Workload) {
+	advise := h.dockerAdvisor(ctx)
+	return func(row *api.Workload) {
+		if w := h.dataplane.Lookup(row.ID); w != nil && w.Record().Engine == fromDocker {
+			row.Engine = fromDocker
+			row.Restart, row.Recreation = advise(restart.Member{ID: row.ID, Name: row.Name, Labels: row.Labels})
+		}
+	}
+}
+
+// advisor returns the command that restarts a container of Docker, and how Compose would recreate it.
+type advisor func(restart.Member) (command string, recreation *api.Recreation)
+
+// dockerAdvisor returns an advisor that lists Docker's containers at its first call. The events of a daemon that has just
+// started do not show all shared networks yet, and a command that omits a sharer cuts that off.
+func (h *Handler) dockerAdvisor(ctx context.Context) advisor {
+	present := sync.OnceValues(func() (*restart.Host, error) {
+		list, err := h.runtimes.DockerContainers(ctx)
+		if err != nil {
+			h.log.Debug("Docker's containers not listed", "err", err)
+			list = h.docker.networkless.list()
+		}
+		members := make([]restart.Member, len(list))
+		for i, c := range list {
+			members[i] = restart.Member{ID: c.ID, Name: c.Name, Labels: c.Labels}
+			if owner, shares := strings.CutPrefix(c.NetworkMode, "container:"); shares {
+				members[i].Needs = []string{owner}
+			}
+		}
+		return restart.NewHost(members), err
+	})
+
+	return func(m restart.Member) (string, *api.Recreation) {
+		host, err := present()
+		command := restart.Command(restart.Container{Engine: restart.Docker, Name: m.Name, Labels: m.Labels, Sharers: host.Sharers(m)})
+		if err != nil { // the events do not give the number of replicas
+			return command, nil
+		}
+		return command, host.Recreation(m)
 	}
 }
 

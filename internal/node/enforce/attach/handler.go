@@ -53,6 +53,8 @@ type Handler struct {
 	nri         nriState
 	rescan      chan struct{} // requests a search for unprotected containers
 
+	missedStarts missedStarts
+
 	sampling sync.Mutex // serializes LearnOpen: each listing walks the TCP table of the whole machine
 }
 

@@ -16,10 +16,10 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/aligned"
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/netns"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/apirow"
-	"github.com/bulkhead-firewall/bulkhead/internal/model/restart"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/hostnet"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/procinfo"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/store"
+	"github.com/bulkhead-firewall/bulkhead/internal/restart"
 	"github.com/bulkhead-firewall/bulkhead/runtimes"
 )
 
@@ -82,8 +82,9 @@ func (h *Handler) findUnprotected(ctx context.Context) ([]candidate, error) {
 	h.health.Warn("unprotected", warning)
 	var out []candidate
 	installed := sync.OnceValue(func() time.Time { return h.installedAt(ctx) })
+	advise := h.dockerAdvisor(ctx)
 	for _, c := range h.withoutShared(list) {
-		if cand, here := h.describeCandidate(c, installed); here {
+		if cand, here := h.describeCandidate(c, installed, advise); here {
 			out = append(out, cand)
 		}
 	}
@@ -129,7 +130,7 @@ func (h *Handler) withoutShared(list []runtimes.Container) []runtimes.Container 
 
 // describeCandidate explains why a container has no rules. here is false if it has no network, or belongs to another node
 // on the same machine.
-func (h *Handler) describeCandidate(c runtimes.Container, installed func() time.Time) (cand candidate, here bool) {
+func (h *Handler) describeCandidate(c runtimes.Container, installed func() time.Time, advise advisor) (cand candidate, here bool) {
 	cand = candidate{
 		Container: c,
 		row: api.Unprotected{
@@ -163,7 +164,7 @@ func (h *Handler) describeCandidate(c runtimes.Container, installed func() time.
 		return cand, false
 	}
 	cand.identity = h.identityOf(&cand)
-	cand.row.Restart = h.restartCommand(&cand)
+	cand.row.Restart, cand.row.Recreation = h.restartCommand(&cand, advise)
 	cand.row.Service = cand.identity.Service.String()
 	cand.row.Mode = h.desired.Snapshot().Modes.Of(cand.identity.Service).String()
 	if err != nil {
@@ -181,7 +182,7 @@ func (h *Handler) describeCandidate(c runtimes.Container, installed func() time.
 	return cand, true
 }
 
-func (h *Handler) restartCommand(cand *candidate) string {
+func (h *Handler) restartCommand(cand *candidate, advise advisor) (string, *api.Recreation) {
 	c := restart.Container{
 		Engine:    restart.Kubernetes,
 		ID:        cand.ID,
@@ -189,13 +190,15 @@ func (h *Handler) restartCommand(cand *candidate) string {
 		Name:      cand.row.Name,
 		Labels:    cand.identity.Labels,
 		Operated:  cand.identity.Operated,
-		Sharers:   h.docker.networkless.sharers(cand.ID, cand.row.Name),
 	}
 	standalone := c.Namespace == h.cfg.Namespace && slices.Contains([]string{fromDocker, fromPodman, fromNerdctl}, cand.Source)
 	if standalone || cand.Source == fromNomad {
 		c.Engine = cand.Source
 	}
-	return restart.Command(c)
+	if c.Engine == restart.Docker {
+		return advise(restart.Member{ID: c.ID, Name: c.Name, Labels: c.Labels})
+	}
+	return restart.Command(c), nil
 }
 
 // startedAfterInstallation reports whether a container should have had rules from its start. That is so if it started

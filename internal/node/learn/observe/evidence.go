@@ -34,6 +34,8 @@ type ServiceReport struct {
 	Since     time.Time
 	StartSeen bool
 	Listening []identity.ContainerPort // sorted
+
+	OnlyRestarted bool `json:",omitempty"` // each start that was seen is a restart, of a container whose first start was not
 }
 
 // Evidence is everything that the cluster has observed, as of one moment.
@@ -97,6 +99,7 @@ func (ob *Observer) localServices(view *identity.View) map[identity.Service]Serv
 			continue
 		}
 		r := ServiceReport{Service: workload.Service, Since: record.Since, StartSeen: !workload.Adopted}
+		r.OnlyRestarted = r.StartSeen && record.OnlyRestarted
 		ports, _ := w.Listening() // LearnOpen has reported a namespace that cannot be read
 		for _, p := range ports {
 			r.Listening = append(r.Listening, identity.ContainerPort{Protocol: p.Protocol, Port: p.Number})
@@ -110,7 +113,9 @@ func (ob *Observer) localServices(view *identity.View) map[identity.Service]Serv
 func (r ServiceReport) addTo(services map[identity.Service]ServiceReport) {
 	if o, found := services[r.Service]; found {
 		r.Since = ordered.Earlier(r.Since, o.Since)
+		sawFirstStart := r.StartSeen && !r.OnlyRestarted || o.StartSeen && !o.OnlyRestarted
 		r.StartSeen = r.StartSeen || o.StartSeen
+		r.OnlyRestarted = r.StartSeen && !sawFirstStart
 		r.Listening = slices.Concat(r.Listening, o.Listening)
 		slices.SortFunc(r.Listening, func(a, b identity.ContainerPort) int {
 			return cmp.Or(cmp.Compare(a.Protocol, b.Protocol), cmp.Compare(a.Port, b.Port))

@@ -39,6 +39,7 @@ func (ob *Observer) learning(ev *Evidence) api.Learning {
 		row.Service = p.Service.String()
 		row.Mode = modes.Of(p.Service).String()
 		row.Uncalled = uncalled[p.Service]
+		row.OnlyRestarted = ev.Services[p.Service].OnlyRestarted
 		row.RunOf, row.CertainRun = ev.View.RunOf(p.Service)
 		if n := unseen[p.Service]; n > 0 {
 			row.Ready = false

@@ -38,7 +38,9 @@ type Workload struct {
 	Started time.Time `json:"started,omitzero"`
 	// JustStarted means that it was adopted right after its start, as those of Docker without the wrapper are.
 	JustStarted bool `json:"justStarted,omitempty"`
-	Unstored    bool `json:"unstored,omitempty"` // only in a copy: the store lacks this version
+	// OnlyRestarted means that this start was seen, but not the first one of the same container.
+	OnlyRestarted bool `json:"onlyRestarted,omitempty"`
+	Unstored      bool `json:"unstored,omitempty"` // only in a copy: the store lacks this version
 
 	Engine    string          `json:"engine,omitempty"` // "docker", or empty
 	Published []PublishedPort `json:"published,omitempty"`

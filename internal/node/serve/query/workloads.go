@@ -25,6 +25,7 @@ func (q *Service) Workloads(ctx context.Context) ([]api.Workload, error) {
 	for _, s := range view.Services {
 		services[s.Namespace] = append(services[s.Namespace], s)
 	}
+	describeEngine := q.Attach.Describer(ctx)
 	out := make([]api.Workload, 0, len(view.Workloads))
 	for _, w := range view.Workloads {
 		row := api.Workload{
@@ -71,7 +72,7 @@ func (q *Service) Workloads(ctx context.Context) ([]api.Workload, error) {
 		}
 		if local := q.Dataplane.Lookup(w.ID); local != nil {
 			local.Describe(&row)
-			q.Attach.Describe(&row)
+			describeEngine(&row)
 			row.Start = q.Cluster.StartOf(w.ID)
 		}
 		out = append(out, row)

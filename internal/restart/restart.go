@@ -1,14 +1,17 @@
-// Package restart gives the advice on how to restart a container.
+// Package restart gives the advice on how to make a container start again, and states its cost.
 //
-// It never advises to create a container from files, as "docker compose up" does: the variables and flags with which the
-// user started it are unknown, so the new one could have other settings. A container is replaced only by a manager that
-// holds its whole specification, such as Kubernetes or systemd.
+// A restart keeps a container's files, so it hides what only a first start does, such as downloading libraries. The advice
+// is therefore to replace the container, but only through a manager that has its whole specification: Kubernetes, Swarm,
+// Nomad, systemd, or Compose with files that need nothing from the user's shell. A guessed command could lose settings
+// or data.
 package restart
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
+	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 )
 
@@ -27,34 +30,28 @@ type Container struct {
 	Namespace string
 	Name      string // empty for the stopped containers of a Compose service, which Labels identify
 	Labels    map[string]string
-	Sharers   []string // the containers that use its network
+	Sharers   []string // the containers that use its network; see [Host.Sharers]
+
+	Restart    string          // the result of [Command] on its own host, if that is known
+	Recreation *api.Recreation // if set, it must be [Reproducible]
 
 	Controller string // the name of a pod's controller, if all of its pods are to be restarted
 	Operated   bool   // an operator owns the pod directly
 }
 
 const (
-	composeProject = "com.docker.compose.project"
-	composeService = "com.docker.compose.service"
-	swarmService   = "com.docker.swarm.service.name"
-	systemdUnit    = "PODMAN_SYSTEMD_UNIT"
+	swarmService = "com.docker.swarm.service.name"
+	systemdUnit  = "PODMAN_SYSTEMD_UNIT"
 )
 
 // Command returns the shell command that makes a container start again with its present settings.
 func Command(c Container) string {
-	// podman-compose labels every container with a unit, whether or not that is installed. The unit runs "up".
-	unit := c.Labels[systemdUnit]
-	hasUnit := unit != "" && !strings.HasPrefix(unit, "podman-compose@")
-
+	if command := ofManager(c); command != "" {
+		return command
+	}
 	switch {
-	case c.Engine == Kubernetes || c.Controller != "" && ControllerKind(c.Labels) != "" || c.Operated:
-		return ofPod(c)
-	case c.Engine == Nomad:
-		return fmt.Sprintf("nomad alloc stop -namespace %s %s", quote.Shell(c.Namespace), quote.Shell(c.ID))
-	case hasUnit:
-		return "systemctl restart " + quote.Shell(unit)
-	case c.Labels[swarmService] != "":
-		return "docker service update --force " + quote.Shell(c.Labels[swarmService])
+	case c.Restart != "":
+		return c.Restart
 	case c.Name == "":
 		return ofStopped(c)
 	}
@@ -70,10 +67,65 @@ func Command(c Container) string {
 	return command
 }
 
-// Commands is like [Command] for several containers. It has one command for the controllers of each Kubernetes namespace.
+// ofManager returns the command with which the manager of a container replaces it, or "" if it has none.
+func ofManager(c Container) string {
+	// podman-compose labels every container with a unit, whether or not that is installed. The unit runs "up".
+	unit := c.Labels[systemdUnit]
+	hasUnit := unit != "" && !strings.HasPrefix(unit, "podman-compose@")
+
+	switch {
+	case c.Recreation != nil:
+		return Recreate(c.Recreation)
+	case c.Engine == Kubernetes || c.Controller != "" && ControllerKind(c.Labels) != "" || c.Operated:
+		return ofPod(c)
+	case c.Engine == Nomad:
+		return fmt.Sprintf("nomad alloc stop -namespace %s %s", quote.Shell(c.Namespace), quote.Shell(c.ID))
+	case hasUnit:
+		return "systemctl restart " + quote.Shell(unit)
+	case c.Labels[swarmService] != "":
+		return "docker service update --force " + quote.Shell(c.Labels[swarmService])
+	}
+	return ""
+}
+
+// Replaces reports whether [Command] creates a new container.
+func Replaces(c Container) bool { return ofManager(c) != "" }
+
+// Cost returns a clause with what the commands for some containers take away, even if they cause no downtime.
+func Cost(list []Container) string {
+	var clauses []string
+	add := func(applies func(Container) bool, clause string) {
+		if slices.ContainsFunc(list, applies) {
+			clauses = append(clauses, clause)
+		}
+	}
+	add(func(c Container) bool { return c.Recreation != nil },
+		"Compose recreates the containers, which ends open connections, deletes data outside volumes, and applies the present files and images")
+	add(func(c Container) bool { return c.Recreation == nil && Replaces(c) },
+		"a restart ends open connections, and data outside volumes can be lost")
+	add(func(c Container) bool { return !Replaces(c) },
+		"a restart in place ends open connections, and keeps the files, so calls of a first start stay unseen until you recreate the container")
+	return strings.Join(clauses, "; ")
+}
+
+// Commands is like [Command] for several containers. It has one command for each Compose project, and one for the
+// controllers of each Kubernetes namespace.
 func Commands(list []Container) (commands []string) {
+	var recreations []*api.Recreation
+	for _, c := range list {
+		if c.Recreation != nil {
+			recreations = append(recreations, c.Recreation)
+		}
+	}
+	for _, r := range Merge(recreations) {
+		commands = append(commands, Recreate(r))
+	}
+
 	ofNamespace := map[string]int{} // the index of its command
 	for _, c := range list {
+		if c.Recreation != nil {
+			continue
+		}
 		object := controllerOf(c)
 		if i, found := ofNamespace[c.Namespace]; found && object != "" {
 			commands[i] += " " + object
@@ -82,7 +134,9 @@ func Commands(list []Container) (commands []string) {
 		if object != "" {
 			ofNamespace[c.Namespace] = len(commands)
 		}
-		commands = append(commands, Command(c))
+		if command := Command(c); object != "" || !slices.Contains(commands, command) { // the tasks of a Swarm service share one
+			commands = append(commands, command)
+		}
 	}
 	return commands
 }

@@ -1,0 +1,54 @@
+package restart
+
+import (
+	"errors"
+	"os"
+	"testing"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+)
+
+func TestReproducible(t *testing.T) {
+	const env = "# secrets\nexport TAG=1\nKEY='a$b'\nURL=http://$HOST\n"
+	const app = "services:\n  app:\n    "
+	for text, want := range map[string]bool{
+		app + "command: pip install x && echo $$HOME $(date)\n# $NOTE":                   true,
+		app + "image: a:${TAG}\n    environment: [KEY, A=b]":                             true,
+		app + "environment:\n    - KEY # known\n    - 'A=b, c'\n    cap_add:\n    - ALL": true,
+		app + "environment:\n      A: b\n      C: |\n        text\n    tty:":             true,
+		app + "network_mode: service:vpn":                                                true,
+		"x-a: &a\n  image: a\n  ports:\n    - 80\n" + app + "<<: *a":                     true,
+		"x-e: &e\n  A: b\n" + app + "environment: *e":                                    true,
+		"services: {app: {image: a}}":                                                    true,
+
+		app + "environment:\n      PASSWORD: ${PASSWORD:-default}": false,
+		app + "image: a:${TAG:-$OTHER}":                            false,
+		app + "image: $URL":                                        false,
+		app + "environment: [A=b, PASSWORD]":                       false,
+		app + "environment: [\n      A=b, PASSWORD,\n    ]":        false,
+		app + "environment:\n    - A=b\n    - http_proxy":          false,
+		app + "environment:\n      PASSWORD:\n      A: b":          false,
+		app + "environment:\r\n      PASSWORD: null\r\n":           false,
+		"x-e: &e\n  PASSWORD:\n" + app + "environment: *e":         false,
+		"services: {app: {environment: [PASSWORD]}}":               false,
+		app + "tty: true\nsecrets:\n  s:\n    environment: TOKEN":  false,
+		app + "volumes: [~/data:/data]":                            false,
+		app + "extends: {file: base.yaml, service: base}":          false,
+		"include: [more.yaml]\n" + app:                             false,
+		app + "network_mode: 'container:vpn'":                      false,
+		app + "tty: true\n  debug:\n    pid: service:app":          false,
+		"services:\n  new-app:\n    image: a":                      false,
+	} {
+		dir := t.TempDir()
+		if err := errors.Join(os.WriteFile(dir+"/c.yaml", []byte(text), 0o600), os.WriteFile(dir+"/.env", []byte(env), 0o600)); err != nil {
+			t.Fatal(err)
+		}
+		r := &api.Recreation{Directory: dir, Files: []string{dir + "/c.yaml"}, Replicas: map[string]int{"app": 1}}
+		if got := Reproducible(r); got != want {
+			t.Errorf("%s: got %t", text, got)
+		}
+		if r.EnvFiles = []string{dir + "/gone.env"}; Reproducible(r) {
+			t.Errorf("%s: reproducible without its env file", text)
+		}
+	}
+}
