@@ -42,11 +42,27 @@ var corrections = []*correction{
 	},
 	{
 		since: "v0.9.0", commands: "`protect`",
-		result: "A stopped service that only its name suggests to be a run of a job is no longer skipped. It waits for the answer to the question `ended`.",
+		result: "A service that only its name suggests to be a run of a job waits for the answer to the question `ended`, instead of being skipped or getting a policy.",
 	},
 	{
 		since: "v0.9.0", commands: "`protect`, `mode`",
 		result: "A service is `open` instead of `enforced` if one of its workloads is not isolated, or if its next one would not be.",
+	},
+	{
+		since: "v0.9.0", commands: "`protect`, `bulkhead-cni install`",
+		result: "For a start that was not seen, they advise [recreating the containers of Compose](../reference/engines.md#restart-or-recreate) instead of a restart.",
+	},
+	{
+		since: "v0.9.0", commands: "`allow ID`, `deny ID`",
+		result: "They decide a held call to a DNS name, instead of exiting with 3.",
+		explains: func(d difference) bool {
+			return strings.HasPrefix(d.step, "decide-alert ") && strings.HasSuffix(d.step, " held") && d.exits(3, 0)
+		},
+		leaves: otherVerdicts,
+	},
+	{
+		since: "v0.9.0", commands: "all that ask the daemon",
+		result: "They fail after half a minute if [the daemon is frozen](../reference/host.md#a-frozen-daemon), except with `--follow` and `--watch`.",
 	},
 	{
 		since: "v0.9.0", commands: "`exposure`",

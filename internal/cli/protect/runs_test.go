@@ -37,7 +37,7 @@ func TestRunsByNameNeedAnAnswer(t *testing.T) {
 	s := newShopWithRuns(t)
 	s.protect("", "--yes", runsQuestion, endedQuestion, runsLabel, "!"+finished)
 	s.protect("", "--yes --answer "+runsQuestion+"=label"+areRuns, "Done.")
-	s.protect("", "--yes", "ended runs", "2 of 2 services are enforced", finished)
+	s.protect("", "--yes", "single runs", "2 of 2 services are enforced", finished)
 
 	s.expect(true, apiCall, s.startRun("shop/job-test", identity.Labels{identity.ServiceNameLabel: "job-test"}))
 	s.expect(false, s.startRun("shop/job-19-test", nil))
@@ -49,7 +49,20 @@ func TestLateAnswerAboutRunsIsRecorded(t *testing.T) {
 	s.protect("", "--yes", "2 of 4 services are enforced", endedQuestion, "!"+finished)
 
 	s.protect("", "--yes"+areRuns, finished)
-	s.protect("", "--yes", "ended runs", "2 of 2 services are enforced", finished)
+	s.protect("", "--yes", "single runs", "2 of 2 services are enforced", finished)
+}
+
+func TestRunningNamesakeWaitsForTheAnswer(t *testing.T) {
+	s := newShopWithRuns(t)
+	running := s.startRun("shop/job-19-test", nil)
+	s.dial(running)
+	const args = "--yes --accept traffic,start"
+	s.protect("", args+" --answer "+runsQuestion+"=label", "Done.")
+	s.protect("", args, endedQuestion, "!"+finished)
+	s.protect("", args+areRuns, finished)
+	if d := s.decide(running); d.Egress.Isolated {
+		t.Errorf("got %+v, want no policy for a name that will not return", d.Egress)
+	}
 }
 
 // A number in a name may be a year or a customer.

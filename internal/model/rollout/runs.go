@@ -13,10 +13,10 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/text/count"
 )
 
-// A policy for an ended run of a job would never select a workload again, and the run would wait forever for traffic. Names
+// A policy for one run of a job would never select a later workload, and an ended run would wait forever for traffic. Names
 // only suggest such runs, because a number may also be a year or a customer, so the user is asked.
 
-// The choices of the question [proposal.Ended], whose ID names any one of the stopped services.
+// The choices of the question [proposal.Ended], whose ID names any one of the services.
 const (
 	endedServices = "services"
 	endedRuns     = "runs"
@@ -26,7 +26,7 @@ const maxListedRuns = 3
 
 func isAboutEnded(id string) bool { return proposal.ParseID(id).Kind == proposal.Ended }
 
-// sortOutRuns removes the ended runs of jobs from the selected services, unless they are named or enforced. It adds the
+// sortOutRuns removes the single runs of jobs from the selected services, unless they are named or enforced. It adds the
 // questions and notes to the report, and returns the blockers of the services that stay.
 func (f *Facts) sortOutRuns(r *Report, selected []api.ServiceMode, o *Options) ([]api.ServiceMode, map[string]Blocker) {
 	if o.Namespace == "" && !o.All {
@@ -39,7 +39,7 @@ func (f *Facts) sortOutRuns(r *Report, selected []api.ServiceMode, o *Options) (
 	for _, m := range selected {
 		job, learning := f.jobOf(m.Service), f.Learning[m.Service]
 		switch stage, _ := f.stage(m, o); {
-		case learning.RunOf == "" || m.Workloads > 0 || stage == Enforced:
+		case learning.RunOf == "" || stage == Enforced || learning.CertainRun && m.Workloads > 0:
 		case learning.CertainRun || answers[job] == endedRuns && len(f.Own(m.Service)) == 0:
 			ended[job] = append(ended[job], m.Service)
 			continue
@@ -64,9 +64,9 @@ func (f *Facts) sortOutRuns(r *Report, selected []api.ServiceMode, o *Options) (
 		runs := ended[job]
 		advice := directory.RunAdvice(f.Learning[runs[0]].RunOf)
 		if len(rest) == 0 { // the run has achieved nothing, so it must not be done
-			block(runs, because(Sayf("a policy for an ended run would not select the next one; %s", advice)))
+			block(runs, because(Sayf("a policy for one run would not select the next one; %s", advice)))
 		} else {
-			r.Notef("%s", Sayf("ended runs of a job get no policy unless you name them: %s; %s", count.List(f.Words.Names(runs), maxListedRuns), advice))
+			r.Notef("%s", Sayf("single runs of a job get no policy unless you name them: %s; %s", count.List(f.Words.Names(runs), maxListedRuns), advice))
 		}
 	}
 	if len(rest) == 0 {
@@ -103,11 +103,11 @@ func (f *Facts) jobOf(service string) string {
 func (f *Facts) askAboutRuns(services []string) api.Question {
 	return api.Question{
 		ID: proposal.Ended + ":" + services[0], Service: services[0], Required: true,
-		Text: fmt.Sprintf("Will %s run again under the same name? The name suggests an ended run of a job.",
+		Text: fmt.Sprintf("Will %s run again under the same name? The name suggests one run of a job, or one deployment.",
 			count.List(f.Words.Names(services), maxListedRuns)),
 		Choices: []api.Choice{
 			{Name: endedServices, Effect: "yes; write a policy for each"},
-			{Name: endedRuns, Effect: "no; write none, so that the job's next run is not restricted; " + directory.RunAdvice(f.Learning[services[0]].RunOf)},
+			{Name: endedRuns, Effect: "no; write none, so that the next run is not restricted; " + directory.RunAdvice(f.Learning[services[0]].RunOf)},
 		},
 	}
 }

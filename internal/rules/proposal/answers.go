@@ -27,7 +27,7 @@ const Proxy = "proxy"
 // Unidentified is the kind of question about the clients of a service that may be workloads which were never identified.
 const Unidentified = "unidentified"
 
-// Ended is the kind of question about stopped services that may be runs of one job. Runs get no policy, so the other policies
+// Ended is the kind of question about services that may be runs of one job, one of which has ended. Runs get no policy, so the other policies
 // of their namespace record the answer.
 const Ended = "ended"
 
