@@ -163,6 +163,9 @@ type Response struct {
 
 	QuarantineUntil time.Time `json:"quarantineUntil,omitzero"` // set if a user requests a quarantine
 	Ordered         bool      `json:"ordered,omitempty"`        // that quarantine is stored apart from the alert, as in the list of quarantines
+
+	Workload string    `json:"workload,omitempty"` // whose quarantine a response rule has begun or ended
+	Until    time.Time `json:"until,omitzero"`     // the deadline of that quarantine; zero if it has ended
 }
 
 // Edge aggregates the connections of one service to one port of a server.

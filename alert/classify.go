@@ -42,7 +42,7 @@ type Case struct {
 	Answered   bool          // the server accepted this connection
 	Repeat     bool          // the record only adds to the count of an event that was already reported; it never starts a new alert
 
-	ClientQuarantined bool // a quarantine denies the client's egress
+	ClientQuarantined bool // a quarantine denies the client's egress: its own, or that of the server
 	ServerQuarantined bool // a quarantine denies this client at the server
 }
 
@@ -65,11 +65,14 @@ type Judge struct {
 
 	mu       sync.Mutex
 	suspects map[suspectKey]*suspect
-	sweeps   map[string]*sweep   // by workload ID
-	world    int                 // number of suspects that are outside addresses
-	reached  map[string]*arrival // the latest suspicious connection to each workload, by workload ID
+	sweeps   map[string]*sweep        // by workload ID
+	ended    map[suspectKey]*attempts // the latest acknowledged scan of each client
+	world    int                      // number of suspects that are outside addresses
+	reached  map[string]*arrival      // the latest suspicious connection to each workload, by workload ID
 
 	elsewhere map[string]map[string]remoteEvidence // scan evidence from other nodes, by client and node; see [Judge.Hear]
+
+	isAcknowledged func(scan *Alert) bool // set by [NewDispatcher]
 }
 
 // Judge returns the alert for a case, or nil. In order of precedence, these raise one:
@@ -100,6 +103,9 @@ func (j *Judge) Judge(c Case) *Alert {
 		if c.Answer { // a late reply is not a connection attempt, so it is no evidence of a scan
 			return a
 		}
+		if scan := j.repeatedScanLocked(&c, a); scan != nil {
+			return scan
+		}
 		if sweep := j.sweepLocked(&c, a); sweep != nil {
 			return sweep
 		}
@@ -109,7 +115,11 @@ func (j *Judge) Judge(c Case) *Alert {
 	case c.Outcome() != policy.Allow:
 		return nil // the end that denies the connection reports it
 	case !c.Known && (!c.allowed() || isForeign(c.Process)):
-		return j.attemptLocked(&c, j.finish(newEdge(&c)))
+		a := j.finish(newEdge(&c))
+		if scan := j.repeatedScanLocked(&c, a); scan != nil {
+			return scan
+		}
+		return j.attemptLocked(&c, a)
 	case c.NodeCall:
 		return j.finish(nodeCall(&c))
 	case c.NewHost:
@@ -175,6 +185,7 @@ func (j *Judge) defaultsLocked() {
 	if j.suspects == nil {
 		j.suspects = make(map[suspectKey]*suspect)
 		j.sweeps = make(map[string]*sweep)
+		j.ended = make(map[suspectKey]*attempts)
 		j.elsewhere = make(map[string]map[string]remoteEvidence)
 	}
 }

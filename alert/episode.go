@@ -24,6 +24,10 @@ func (f *Folder) episodeLocked(a *Alert, now time.Time) string {
 	if a.isFinding() {
 		return f.findingEpisodeLocked(a, now)
 	}
+	if a.Kind == PortScan {
+		episode, _ := f.scanEpisodeLocked(a, now)
+		return episode
+	}
 	if !a.allowable() || a.isOutage() {
 		return ""
 	}

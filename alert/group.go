@@ -43,7 +43,7 @@ func keyOf(a *Alert) string {
 	switch {
 	case a.isConnection():
 		parts = connectionKey(a)
-	case a.Kind == PortScan: // one alert per client
+	case a.Kind == PortScan && (a.Details == nil || a.Details.Episode == ""): // one alert per client, until it is acknowledged
 	case a.Kind == Shadow:
 		parts = append(parts, a.Breaks)
 	case a.Kind == Bound:

@@ -69,9 +69,10 @@ func (e *Edge) reconsider(a *Alert, passes func(*Alert, Edge) bool) bool {
 
 // causeLocked returns the policy or mode change that blocked the connection of an alert, or "".
 // Such an outage has its own alert and ID, so that it is acknowledged, muted and allowed separately
-// from the client's other denials. An edge remains part of its outage even after later changes.
+// from the client's other denials. An edge remains part of its outage even after later changes,
+// but no change explains a call that a quarantine blocks.
 func (f *Folder) causeLocked(a *Alert) (cause string) {
-	if a.Kind != DeniedBy || a.Verdict != policy.Deny {
+	if a.Kind != DeniedBy || a.Verdict != policy.Deny || a.quarantined {
 		return ""
 	}
 	e := edgeOf(a)

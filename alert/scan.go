@@ -68,6 +68,7 @@ type suspectKey struct {
 
 // suspect is a client that has tried a closed port.
 type suspect struct {
+	attempts
 	walk     float64             // position of the random walk, as a log-likelihood ratio
 	own      float64             // the part of walk that comes from attempts that only this node observes
 	targets  map[uint64]struct{} // hashes of the targets that it tried
@@ -120,13 +121,18 @@ func (j *Judge) portClosed(c *Case) bool {
 	return c.Outcome() != policy.Allow
 }
 
-// suspectLocked returns the suspect for the client of a case, creating it if create is set. It
-// returns nil if there is no such suspect or too many are tracked.
-func (j *Judge) suspectLocked(c *Case, create bool) *suspect {
+func suspectKeyOf(c *Case) suspectKey {
 	k := suspectKey{end: keyOfCase(c).Client}
 	if w := c.Client.Workload; w != nil && c.Client.Kind == identity.Pod {
 		k.workload = w.ID
 	}
+	return k
+}
+
+// suspectLocked returns the suspect for the client of a case, creating it if create is set. It
+// returns nil if there is no such suspect or too many are tracked.
+func (j *Judge) suspectLocked(c *Case, create bool) *suspect {
+	k := suspectKeyOf(c)
 	s := j.suspects[k]
 	if s != nil || !create {
 		return s
@@ -151,14 +157,17 @@ func (j *Judge) suspectLocked(c *Case, create bool) *suspect {
 func (j *Judge) forgetLocked() {
 	now := j.Now()
 	for k, s := range j.suspects {
-		if now.Sub(s.last) < j.Window {
-			continue
-		}
-		delete(j.suspects, k)
-		if k.end.Kind == identity.World {
-			j.world--
+		if now.Sub(s.last) >= j.Window {
+			j.removeSuspectLocked(k)
 		}
 	}
+}
+
+func (j *Judge) removeSuspectLocked(k suspectKey) {
+	if j.suspects[k] != nil && k.end.Kind == identity.World {
+		j.world--
+	}
+	delete(j.suspects, k)
 }
 
 // succeedLocked moves the client's random walk one step towards "benign" after an allowed connection on a new edge. It
@@ -204,6 +213,7 @@ func (j *Judge) attemptLocked(c *Case, a *Alert) *Alert {
 	}
 	a.closedPort = c.Server.Workload != nil
 	s.last = j.Now()
+	s.add(c)
 	s.count += a.Count
 	s.verdict = max(s.verdict, a.Verdict)
 	s.events = s.events.with(a.events())
@@ -240,7 +250,7 @@ func (j *Judge) scanLocked(s *suspect) *Alert {
 	}
 	a := s.alert(&s.latest, nodes)
 	a.evidence = s.latest.evidence
-	return j.finish(a)
+	return s.report(j.finish(a))
 }
 
 // alert describes a scan. nodes are the other nodes that saw part of it.

@@ -58,6 +58,9 @@ type Stats struct {
 // NewDispatcher returns a Dispatcher for a judge, a folder and sinks. onError is called on Run's goroutine when a sink
 // fails, and at most once a minute while the same error persists.
 func NewDispatcher(j *Judge, f *Folder, onError func(error), sinks ...Sink) *Dispatcher {
+	if j != nil && f != nil {
+		j.isAcknowledged = f.isAcknowledgedScan
+	}
 	return &Dispatcher{judge: j, folder: f, sinks: sinks, onError: onError, queue: make(chan item, queueLen)}
 }
 
@@ -81,7 +84,14 @@ func (d *Dispatcher) Hear(node, key string, s *Shared) {
 	if s == nil {
 		return
 	}
-	for _, a := range d.judge.Hear(node, s.Evidence) {
+	evidence := s.Evidence
+	if s.Alert.Details != nil && s.Alert.acknowledged() { // the acknowledgement has used it up
+		evidence = make(map[string]float64, len(s.Evidence))
+		for source := range s.Evidence {
+			evidence[source] = 0
+		}
+	}
+	for _, a := range d.judge.Hear(node, evidence) {
 		d.Send(*a)
 	}
 }

@@ -51,15 +51,36 @@ func (f *Folder) Ack(id string) int { return f.AckIf(id, func(*Alert) bool { ret
 // AckIf is like Ack, but acknowledges only the alerts that match the predicate.
 func (f *Folder) AckIf(id string, matches func(*Alert) bool) int {
 	return f.mark(id, func(r *entry) {
-		if !matches(&r.Alert) {
+		if matches(&r.Alert) {
+			f.ackLocked(r)
+		}
+	})
+}
+
+// AckListed is like Ack for one alert that [Folder.ListOfKind] returns, which may consist of several.
+func (f *Folder) AckListed(listed *Alert) {
+	var leads map[string][]string
+	f.mark(listed.ID, func(r *entry) {
+		if leads == nil {
+			leads = f.leadsLocked()
+		}
+		lead := f.leadLocked(r.Key, r.With)
+		part, found := f.partOfKindLocked(listed.Kind, leads[lead], lead)
+		if !found || !part.First.Equal(listed.First) {
 			return
 		}
-		at := ordered.Later(f.Now(), r.Alert.Time)
-		for _, remote := range f.remote[r.Key] {
-			at = ordered.Later(at, remote.Alert.Time) // another node's clock may be ahead
+		if r.Alert.Kind == listed.Kind || f.mergedLocked(leads[lead], lead).Kind == listed.Kind {
+			f.ackLocked(r)
 		}
-		r.ack(at)
 	})
+}
+
+func (f *Folder) ackLocked(r *entry) {
+	at := ordered.Later(f.Now(), r.Alert.Time)
+	for _, remote := range f.remote[r.Key] {
+		at = ordered.Later(at, remote.Alert.Time) // another node's clock may be ahead
+	}
+	r.ack(at)
 }
 
 func (r *entry) ack(at time.Time) {

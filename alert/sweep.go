@@ -23,6 +23,7 @@ const (
 
 // sweep has the recent denied attempts of one workload.
 type sweep struct {
+	attempts
 	targets   map[flow.Key]bool // up to maxTargets; the replicas of a server are one target
 	listening int               // the number of targets that listen
 	edges     []Edge            // the first targets
@@ -42,6 +43,7 @@ func (j *Judge) sweepLocked(c *Case, a *Alert) *Alert {
 		return nil
 	}
 
+	s.add(c)
 	s.count += a.Count
 	s.verdict = max(s.verdict, a.Verdict)
 	s.events = s.events.with(a.events())
@@ -60,7 +62,7 @@ func (j *Judge) sweepLocked(c *Case, a *Alert) *Alert {
 	if s.listening < sweepPorts {
 		return nil
 	}
-	return j.finish(s.alert(a))
+	return s.report(j.finish(s.alert(a)))
 }
 
 // mayBeSweep reports whether a denial is a call between workloads that never worked. It is no evidence if a rule of

@@ -21,6 +21,9 @@ func TitleOf(a *Alert) string {
 		edgeCount = len(current)
 	}
 	outcome := a.outcome()
+	if a.OnlyQuarantined() {
+		outcome += " by a quarantine"
+	}
 	if edgeCount > 0 && !current[0].Passed.IsZero() { // if the first current edge is allowed, all edges are
 		outcome += ", passes now"
 	}
@@ -37,6 +40,8 @@ func TitleOf(a *Alert) string {
 		return a.Reason
 	case edgeCount > 1 && a.Client.Service == "world":
 		return fmt.Sprintf("world → %s, %d ports: %s", a.Server.service(), edgeCount, outcome)
+	case edgeCount > 1 && a.OnlyQuarantined():
+		return fmt.Sprintf("%s makes %d calls: %s", client, edgeCount, outcome)
 	case edgeCount > 1 && slices.ContainsFunc(current, func(e Edge) bool { return e.Known || e.Until != "" }):
 		return fmt.Sprintf("%s makes %d calls that policy denies: %s", client, edgeCount, outcome)
 	case edgeCount > 1:

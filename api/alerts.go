@@ -23,6 +23,15 @@ type AlertMark struct {
 	Servers []string `json:"servers,omitempty"` // only these servers or subjects, such as "shop/db:TCP/5432": Ack waits for the others; empty: all
 	Message string   `json:"message,omitempty"` // the reason, for the audit log
 	Change  uint64   `json:"change,omitempty"`  // with Learn: the change whose undo withdraws the acceptance
+
+	Listed  []ListedAlert `json:"listed,omitempty"`  // with Ack: only these alerts of the ID, and only if that ends no quarantine
+	Preview bool          `json:"preview,omitempty"` // change nothing, and report the quarantines that Ack would end
+}
+
+// ListedAlert identifies one of the listed alerts that share an ID.
+type ListedAlert struct {
+	Kind  string    `json:"kind"`
+	First time.Time `json:"first"`
 }
 
 // AlertMarked is the number of alerts that were marked.
@@ -30,6 +39,10 @@ type AlertMarked struct {
 	Alerts int `json:"alerts"`
 
 	StaysOpen string `json:"staysOpen,omitempty"` // why an acknowledgement has not closed them
+
+	// A pointer keeps AlertMarked comparable.
+
+	Releases *[]QuarantinedWorkload `json:"releases,omitempty"` // whose quarantines the acknowledgement ends
 }
 
 // AlertChangeRequest requests the rules that would allow or deny the connections of an alert.
@@ -56,6 +69,8 @@ type AlertChange struct {
 	Edits       []PolicyText `json:"edits,omitempty"`
 	ObjectEdits []PolicyText `json:"objectEdits,omitempty"`
 	Decisions   *Decisions   `json:"decisions,omitempty"` // for the [ApplyRequest] that carries Edits
+
+	Releases []QuarantinedWorkload `json:"releases,omitempty"` // whose quarantines end with the alert; Notes says so too
 }
 
 // AlertRules are rules for one policy.

@@ -100,6 +100,9 @@ type Edge struct {
 	AppProtocol string `json:"appProtocol,omitempty"` // detected: TLS, HTTP, HTTP/2, gRPC, DNS, Redis, PostgreSQL, MySQL, MongoDB, Kafka, AMQP or SSH
 	SNI         string `json:"sni,omitempty"`         // the TLS server name that the client requested
 
+	// Acknowledged is set if it was blocked, and has not occurred since its alert was acknowledged.
+	Acknowledged bool `json:"acknowledged,omitempty"`
+
 	// Verdict is the current verdict, as one of the Verdict constants. It is set only in the graph, and is empty if too
 	// little is known about one end.
 	Verdict string `json:"verdict,omitempty"`

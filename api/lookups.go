@@ -39,6 +39,8 @@ type DeniedLookup struct {
 	Reason string `json:"reason"`
 	Trial  bool   `json:"trial,omitempty"` // it passes until a trial ends
 	Rule   string `json:"rule,omitempty"`  // the Deny rule that would block a call to the name
+
+	Acknowledged bool `json:"acknowledged,omitempty"` // as in Edge
 }
 
 // Lookups returns the outside names that services look up.

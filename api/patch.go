@@ -83,6 +83,8 @@ type Patch struct {
 	Subjects []string     `json:"subjects,omitempty"` // the parts of the alert that the patch covers
 	Learn    []string     `json:"learn,omitempty"`    // the parts of the alert that need no rule, only a decision
 
+	Releases []QuarantinedWorkload `json:"releases,omitempty"` // whose quarantines end with the alert
+
 	Reworked []Reworked `json:"reworked,omitempty"` // for each of the request's Reworks
 
 	Stranded []StrandedCall `json:"stranded,omitempty"` // for the request's Handover

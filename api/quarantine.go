@@ -19,7 +19,8 @@ type Quarantine struct {
 	Since  time.Time `json:"since,omitzero"`  // zero for a response
 	Until  time.Time `json:"until,omitzero"`  // zero if it lasts until it is lifted, and for a response
 
-	Reason    string                `json:"reason,omitempty"` // for a response: its alert and its end
+	Service   string                `json:"service,omitempty"` // of a single workload, when its quarantine was set
+	Reason    string                `json:"reason,omitempty"`  // for a response: its alert and its end
 	Workloads []QuarantinedWorkload `json:"workloads,omitempty"`
 }
 
@@ -51,7 +52,7 @@ type QuarantineRequest struct {
 	Signed    string   `json:"signed,omitempty"`    // the output of "bulkhead policy sign --quarantine"; excludes For and Lift
 
 	For  string `json:"for,omitempty"`  // a duration, such as "2h"; empty: until it is lifted
-	Lift bool   `json:"lift,omitempty"` // for a service, this includes the quarantines of its single workloads
+	Lift bool   `json:"lift,omitempty"` // for a service, this includes the quarantines of its single workloads, also of ended ones
 
 	DryRun bool `json:"dryRun,omitempty"` // only report what the request covers
 	Stored bool `json:"stored,omitempty"` // the caller has written the request to a Namespace, so only wait for it
@@ -66,6 +67,18 @@ type QuarantineResult struct {
 	Clients  []string `json:"clients,omitempty"` // that were seen to call the services of the workloads, and lose them
 	Spared   int      `json:"spared,omitempty"`  // the running workloads of those services that stay connected
 	Warnings []string `json:"warnings,omitempty"`
+
+	Fronts []QuarantinedFront `json:"fronts,omitempty"` // the Kubernetes Services that also have other backends
+	Ended  []string           `json:"ended,omitempty"`  // the ended workloads whose quarantines the lift of a service includes
+}
+
+// QuarantinedFront is a Kubernetes Service of which some ready backends are in quarantine, and others are not.
+type QuarantinedFront struct {
+	Name        string `json:"name"` // namespace/name
+	Backends    int    `json:"backends"`
+	Quarantined int    `json:"quarantined"`
+	Problem     string `json:"problem,omitempty"` // why calls to it can fail instead of reaching another backend
+	Detach      string `json:"detach,omitempty"`  // the command that takes the pods out of it, and leaves them in quarantine
 }
 
 // Quarantines lists the quarantines of all nodes.

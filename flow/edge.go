@@ -180,6 +180,9 @@ type Edge struct {
 	// PodAddrAt is the latest value of Last at which an end that is only an address was known to be that of a pod.
 	PodAddrAt time.Time
 
+	// Acknowledged is when a user last acknowledged an alert about its blocked connections; see [Edge.IsAcknowledged].
+	Acknowledged time.Time
+
 	Labelled bool // stored by an earlier version, which named services after a single label; see [Edge.Rename]
 
 	HeldForWaiver bool // set with Held; see [Hold.OnlyWaived]
@@ -263,6 +266,7 @@ func (e *Edge) merge(o *Edge, lim Limits) {
 	}
 	e.Last = ordered.Later(e.Last, o.Last)
 	e.PodAddrAt = ordered.Later(e.PodAddrAt, o.PodAddrAt)
+	e.Acknowledged = ordered.Later(e.Acknowledged, o.Acknowledged)
 	e.AtClient.add(o.AtClient)
 	e.AtServer.add(o.AtServer)
 	e.Clients.merge(o.Clients, lim.Workloads)

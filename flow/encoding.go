@@ -134,6 +134,8 @@ type edgeJSON struct {
 	Waiver      Waiver      `json:"waiver,omitempty"`
 	InContainer bool        `json:"inContainer,omitempty"`
 	PodAddrAt   time.Time   `json:"podAddrAt,omitzero"`
+
+	Acknowledged time.Time `json:"acknowledged,omitzero"`
 }
 
 // EncodeEdge returns the value to store under [Key.ID].
@@ -160,6 +162,8 @@ func EncodeEdge(e Edge) ([]byte, error) {
 		Waiver:      e.Waiver,
 		InContainer: e.InContainer,
 		PodAddrAt:   e.PodAddrAt,
+
+		Acknowledged: e.Acknowledged,
 	})
 }
 
@@ -200,6 +204,8 @@ func DecodeEdge(data []byte) (Edge, error) {
 		InContainer: j.InContainer,
 		PodAddrAt:   j.PodAddrAt,
 		Labelled:    !j.Owned,
+
+		Acknowledged: j.Acknowledged,
 	}
 	e.SetHold(legacyHold(j.Held))
 	return e, nil

@@ -16,7 +16,7 @@ func (g *Graph) SetBack(now time.Time) {
 
 // setBack caps the timestamps of the edge at now, and reports whether any of them changed.
 func (e *Edge) setBack(now time.Time) (changed bool) {
-	for _, at := range []*time.Time{&e.First, &e.Last, &e.PodAddrAt} {
+	for _, at := range []*time.Time{&e.First, &e.Last, &e.PodAddrAt, &e.Acknowledged} {
 		changed = capTime(at, now) || changed
 	}
 	for _, t := range []*Tally{&e.AtClient, &e.AtServer} {

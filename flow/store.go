@@ -69,12 +69,13 @@ func (g *Graph) Restore(edges []Edge) {
 // counts the edge as refused and returns nil.
 func (g *Graph) restoreLocked(e *Edge) *graphEntry {
 	n, at := g.entryLocked(e.Key, e.isRequest())
-	if !e.Decision.Modified().IsZero() { // a decision applies to one host, so the edge must not be merged with those of others
+	// A decision or an acknowledgement applies to one host, so the edge must not be merged with those of others.
+	if !e.Decision.Modified().IsZero() || !e.Acknowledged.IsZero() {
 		n = g.edges[e.Key]
 		at = e.Key
 	}
 	if n == nil {
-		n, _ = g.createLocked(at, e.isRequest())
+		n, _ = g.createLocked(at, e.isRequest() || !e.Acknowledged.IsZero())
 	}
 	if n == nil {
 		g.stats.Refused++

@@ -34,10 +34,10 @@ var commandsUsing = map[flagGroups][]string{
 		"alerts", "alerts show", "explain", "export", "flows", "flows forget", "flows import", "graph", "learn", "mode", "names",
 		"policy apply", "policy delete", "policy diff", "policy generate", "policy get", "policy handover", "policy history",
 		"policy promote", "policy rollback", "policy shadow", "policy simulate", "protect", "review", "review accept", "review refuse",
-		"top", "trace", "undo", "workloads", "alerts allow", "alerts block",
+		"top", "trace", "undo", "workloads", "alerts allow", "alerts block", "alerts ack",
 	},
 	outputFlag | connectionFlags: {
-		"adopt", "alerts ack", "alerts mute", "audit", "audit verify", "cluster forget", "cluster keys install", "cluster keys list",
+		"adopt", "alerts mute", "audit", "audit verify", "cluster forget", "cluster keys install", "cluster keys list",
 		"cluster keys remove", "cluster keys use", "cluster leave", "cluster merge",
 		"cluster status", "doctor", "policy confirm", "policy lint", "rules",
 		"status", "support-bundle", "upgrade-check", "alerts quarantine",

@@ -91,7 +91,7 @@ Exit codes: 0 success, 1 error, 2 invalid usage, 3 refused or denied, 4 further 
 	a.addCommands(root)
 	cli.ExtendDurations(root)
 	cli.Namespaced(root, "workloads", "graph", "flows", "top", "names", "alerts", "learn", "review", "mode", "protect",
-		"exposure", "quarantine", "policy get", "policy shadow", "policy delete", "policy promote")
+		"exposure", "quarantine", "policy get", "policy shadow", "policy delete", "policy promote", "alerts ack")
 	moveRareFlagsToTopic(root)
 	shortenHelp(root)
 	wrapHelp(root)

@@ -262,6 +262,7 @@ var serviceUses = []struct {
 	{line: "protect shop/hub --answer wide:NAME=keep --dry-run", future: true},
 	{line: "protect --trial 1m NAME --dry-run", future: true},
 	{line: "alerts --service NAME", warns: true},
+	{line: "alerts ack --all --service NAME", warns: true},
 	{line: "alerts allow 000000 NAME", fails: states, quiet: true}, // there is no such alert
 	{line: "alerts block 000000 NAME", fails: states, quiet: true},
 	{line: "flows --service NAME", warns: true},

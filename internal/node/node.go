@@ -141,7 +141,7 @@ func (n *Node) create(e env.Env) {
 		Env: e, Pipeline: n.Alerts, Delivery: n.Delivery, Desired: n.Desired, Dataplane: n.Dataplane, Attach: n.Attach, Observer: n.Observer,
 		Shadows: n.Shadows, Alerting: n.Alerting, Kubernetes: n.Kubernetes, Cluster: n.Cluster, HTTP: n.HTTP, Protection: n.Protection,
 		Inventory: n.Inventory, History: n.History, Outage: n.Outage,
-		Lives: n.Lives, HistoryStore: historystore.New(e),
+		Lives: n.Lives, HistoryStore: historystore.New(e), Host: n.Host,
 	})
 	n.PolicyStatus = policystatus.New(e, n.Desired, n.Protection, n.Shadows, n.Kubernetes)
 	n.Webhook = webhook.New(e, n.Desired, n.Kubernetes, n.HTTP, n.Query)

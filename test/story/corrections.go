@@ -165,6 +165,26 @@ var corrections = []*correction{
 		result: "They match a CI job, a hook or a workflow by the name that any release gave to its service, on every node.",
 	},
 	{
+		since: "v0.9.0", commands: "`quarantine`, `explain`",
+		result: "Peers in mode `enforce` deny a quarantined workload too, by the rule `built-in quarantine`, and a Service's calls go to its other replicas. " +
+			"Lifting a service also lifts its ended pods.",
+	},
+	{
+		since: "v0.9.0", commands: "`allow`, `deny`, `review`",
+		result: "Deciding a call no longer acknowledges an alert that has a quarantine, and so does not end that. With the ID of such an alert, " +
+			"`allow`, `deny` and `alerts ack` ask on a terminal; pass `--yes`. The ID of one client does not end the quarantine of its incident.",
+	},
+	{
+		since: "v0.9.0", commands: "`alerts`",
+		result: "After a scan is acknowledged, any other call or scan of its client opens an alert with a new ID. " +
+			"A call that a quarantine blocks has no `cause`, and no advice to undo a change.",
+	},
+	{
+		since: "v0.9.0", commands: "`protect`, `review`",
+		result: "They omit the blocked calls of an acknowledged alert until those occur again; `review --all` lists them. " +
+			"For a call that belongs to an attack, `deny` precedes `allow`.",
+	},
+	{
 		since: "v0.9.0", commands: "`bulkheadd`",
 		result: "If its configuration file has become empty, it keeps the last valid configuration and raises an alert. To select the defaults, write `{}` or remove the file.",
 	},

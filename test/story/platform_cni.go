@@ -108,6 +108,11 @@ func (c *cniHost) start(p *pod) error {
 	o["spec"] = object{"nodeName": p.host.name(), "containers": []object{{"name": "main", "image": "main", "ports": containerPorts(p.service)}}}
 	o["status"] = object{"phase": "Running", "podIP": p.addrs[0], "podIPs": addresses, "conditions": []object{{"type": "Ready", "status": "True"}}}
 	c.expose(p)
+	if c.w.unattached {
+		o["spec"].(object)["nodeName"] = "new-node"
+		c.objects.put(o)
+		return nil
+	}
 	c.objects.put(o)
 	if p.host.nri != nil {
 		return p.host.nri.start(p, labels)

@@ -11,17 +11,24 @@ import (
 // duringQuarantine are the things that can happen while a service is in quarantine.
 var duringQuarantine = []string{"nothing", "new-replica", "restart-daemon", "emergency"}
 
+// unattendedReplica can also happen in Kubernetes: a replica starts on a node whose daemon has not started yet.
+const unattendedReplica = "replica-without-daemon"
+
 func init() {
-	actions["quarantine"] = &action{name: "quarantine", args: "SERVICE " + strings.Join(duringQuarantine, "|"), take: (*player).quarantine}
+	actions["quarantine"] = &action{name: "quarantine", args: "SERVICE " + strings.Join(duringQuarantine, "|") + "|" + unattendedReplica, take: (*player).quarantine}
 }
 
 // lastQuarantine draws a quarantine for the end of a story, when it no longer matters what its blocked calls teach.
 func (g *generator) lastQuarantine() []string {
-	if g.team || len(g.running()) == 0 || slices.Contains(skippedChecks, "law14") {
+	if len(g.running()) == 0 || slices.Contains(skippedChecks, "law14") {
 		return nil
 	}
 	g.met("quarantine")
-	return []string{"quarantine " + g.service().id + " " + g.pick(duringQuarantine...)}
+	s, during := g.service(), g.pick(duringQuarantine...)
+	if g.kubernetes && g.chance(0.3) {
+		during = unattendedReplica
+	}
+	return []string{"quarantine " + s.id + " " + during}
 }
 
 // An isolation is what was observed during a quarantine.
@@ -34,29 +41,42 @@ type isolation struct {
 	nodeBefore map[call]answer // whether the calls of its node passed before
 	fromNode   []*probe
 	switched   bool // the emergency switch was on
+
+	unattended   []*probe // between a replica without rules and the services in mode enforce
+	unauthorized *command // of a team without the right to patch its Namespace
 }
 
 // quarantine cuts a service off, lets something happen, and releases it. That is one turn, so the other laws require that
 // the release restores the matrix.
 func (p *player) quarantine(args []string) {
 	s := p.service(args[0])
-	if !slices.Contains(p.running(), s) || s.shares != nil || p.partitioned || p.team {
+	if !slices.Contains(p.running(), s) || s.shares != nil || p.partitioned || p.team && s.project != projects[0] {
 		return
 	}
 
 	name := s.project + "/" + s.name // a release may have renamed it
+	target := []string{"quarantine", name}
+	if p.team {
+		target = append(target, "-n", s.project)
+	}
+	with := func(flags ...string) []string { return slices.Concat(target, flags) }
 	q := &isolation{service: s, nodeBefore: map[call]answer{}}
 	for _, port := range servicePorts {
 		x := call{nodeEnd, s.id, port}
 		q.nodeBefore[x] = p.explainOn(s.host, x).verdict().passes
 	}
 	t := p.turn("quarantine", func(t *turn) {
-		q.set = p.executeNoted("quarantine", name, "--yes")
+		if p.team {
+			defer p.authorizeTeam(q, with)()
+		}
+		q.set = p.executeNoted(with("--yes")...)
+		p.awaitTeam(q.set, true)
 		restore := p.disturb(t, q, args[1])
 		p.settle()
 		p.observeIsolation(t, q)
 		restore()
-		q.lift = p.executeNoted("quarantine", name, "--lift", "--yes")
+		q.lift = p.executeNoted(with("--lift", "--yes")...)
+		p.awaitTeam(q.lift, false)
 	})
 	p.past[len(p.past)-1].diverged = true // neither matrix of the turn has the verdicts during the quarantine
 
@@ -82,7 +102,9 @@ func (p *player) disturb(t *turn, q *isolation, what string) (restore func()) {
 			p.engine.stop(s.pods[last])
 			s.pods = s.pods[:last]
 		}
-	case what == "emergency" && !p.switchIsOn():
+	case what == unattendedReplica && p.kubernetes && !s.resolves && !s.job && q.set.code == 0:
+		p.probeUnattendedReplica(t, q)
+	case what == "emergency" && !p.team && !p.switchIsOn():
 		q.switched = true
 		p.executeNoted("mode", "--all", "learn", "--yes")
 		return func() {
@@ -91,6 +113,106 @@ func (p *player) disturb(t *turn, q *isolation, what string) (restore func()) {
 		}
 	}
 	return func() {}
+}
+
+// listedQuarantines are those that a daemon knows.
+type listedQuarantines struct {
+	Quarantines []struct {
+		Workloads []struct{ Name, Problem string }
+	}
+}
+
+// awaitQuarantines waits until the list of every daemon passes a test.
+func (p *player) awaitQuarantines(what string, done func(listedQuarantines) bool) {
+	for _, h := range p.hosts {
+		await(what+" on "+h.name(), func() (any, bool) {
+			var list listedQuarantines
+			h.get("/v1/quarantines", &list)
+			return list, done(list)
+		})
+	}
+}
+
+// authorizeTeam tries a quarantine without the right that it needs, and grants that until revoke is called.
+func (p *player) authorizeTeam(q *isolation, words func(flags ...string) []string) (revoke func()) {
+	q.unauthorized = p.executeNoted(words("--yes")...)
+
+	const version = "rbac.authorization.k8s.io/v1"
+	api, meta := p.engine.(*cluster).api, object{"name": "quarantine", "namespace": projects[0]}
+	role := object{"apiVersion": version, "kind": "Role", "metadata": meta, "rules": []object{
+		{"apiGroups": []string{""}, "resources": []string{"namespaces"}, "verbs": []string{"get", "patch"}},
+	}}
+	binding := object{
+		"apiVersion": version, "kind": "RoleBinding", "metadata": meta, "subjects": []object{{"kind": "User", "name": teamUser}},
+		"roleRef": object{"apiGroup": "rbac.authorization.k8s.io", "kind": "Role", "name": "quarantine"},
+	}
+	api.put(role)
+	api.put(binding)
+	poll(longWait, func() bool { return p.execute(words("--dry-run")...).code == 0 })
+	return func() {
+		api.remove(binding)
+		api.remove(role)
+	}
+}
+
+// awaitTeam waits until the nodes have applied the command of a team, which cannot do that itself.
+func (p *player) awaitTeam(c *command, isSet bool) {
+	if !p.team || c.code != 0 {
+		return
+	}
+	p.awaitQuarantines("the change of a team", func(list listedQuarantines) bool {
+		for _, q := range list.Quarantines {
+			for _, w := range q.Workloads {
+				if w.Problem != "" && !strings.Contains(w.Problem, "kernel") {
+					return false
+				}
+			}
+		}
+		return len(list.Quarantines) > 0 == isSet
+	})
+}
+
+// probeUnattendedReplica runs a replica that only the API server knows, so that nothing but its peers can cut it off.
+func (p *player) probeUnattendedReplica(t *turn, q *isolation) {
+	s := q.service
+	p.unattached = true
+	must(p.startPod(s))
+	p.unattached = false
+	replica := s.pods[len(s.pods)-1]
+	s.pods = s.pods[:len(s.pods)-1]
+	defer func() {
+		unwirePod(replica)
+		p.engine.(*cluster).api.remove(podObject(replica))
+		p.awaitQuarantines("the end of the replica", func(list listedQuarantines) bool { return !list.has(replica) })
+	}()
+	p.awaitQuarantines("the replica", func(list listedQuarantines) bool { return list.has(replica) })
+
+	peers := filter(p.running(), func(o *service) bool { return o != s && o.shares == nil && t.before.modes[o.id] == "enforce" })
+	poll(longWait, func() bool { // the rules of the peers follow the identity
+		q.unattended = nil
+		for _, peer := range peers {
+			for _, port := range servicePorts {
+				other := p.newest(peer.id)
+				q.unattended = append(q.unattended,
+					&probe{call: call{s.id, peer.id, port}, from: replica.space, to: netip.AddrPortFrom(other.addrs[0], uint16(port))},
+					&probe{call: call{peer.id, s.id, port}, from: other.space, to: netip.AddrPortFrom(replica.addrs[0], uint16(port))})
+			}
+		}
+		sendProbes(q.unattended)
+		return !slices.ContainsFunc(q.unattended, func(x *probe) bool { return x.passed })
+	})
+	p.note("  # %d calls between the replica and enforced services", len(q.unattended))
+}
+
+func (list listedQuarantines) has(replica *pod) bool {
+	for _, q := range list.Quarantines {
+		for _, w := range q.Workloads {
+			if w.Name == replica.service.project+"/"+replica.name {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 func (p *player) observeIsolation(t *turn, q *isolation) {
@@ -110,6 +232,12 @@ func (p *player) observeIsolation(t *turn, q *isolation) {
 // quarantineOpensNothing is law 14. A quarantine also has to close everything but the calls of the node.
 func (k *checker) quarantineOpensNothing(t *turn, q *isolation) {
 	k.require(t, "lifted", q.lift.code == 0, "got %s", q.lift.outcome())
+	if c := q.unauthorized; c != nil {
+		k.require(t, "needs-right", c.code != 0, "a team that may not patch its Namespace got %s", c.outcome())
+	}
+	for _, x := range q.unattended {
+		k.require(t, "peers-refuse", !x.passed, "%v passes for a replica without a daemon", x.call)
+	}
 	for _, x := range q.fromNode {
 		k.require(t, "opens-node", !x.passed || q.nodeBefore[x.call] != no, "%v was blocked, and passes in quarantine", x.call)
 	}

@@ -69,6 +69,8 @@ type world struct {
 	vacated   *host        // the last node that was deleted, while nobody has its address
 	nextAddrs []netip.Addr // of the next pod, if they are not from the range of its host
 
+	unattached bool // the next pod belongs to a node without a daemon
+
 	agent          *service // see managed.go
 	agentReached   bool     // it was allowed to call the webhook after the last turn
 	apiServerMoves int

@@ -1,7 +1,7 @@
 // Alerts: one line each, and behind it what happened when, and what can be done about it.
 
 import { useEffect, useState } from 'preact/hooks';
-import { send, type Alert, type AlertChange } from './api';
+import { send, type Alert, type AlertChange, type AlertMarked } from './api';
 import { Change } from './Change';
 import { legacyChange } from './legacy';
 import type { Live } from './live';
@@ -113,6 +113,11 @@ function Incident({ alerts, actions }: { alerts: Alert[]; actions: Actions }) {
     );
   };
   const mark = (m: object) => send('alerts/mark', { id: a.id, ...m }).then(actions.refresh, (e: Error) => setError(e.message));
+  const [releases, setReleases] = useState<string[]>();
+  const acknowledge = () =>
+    send<AlertMarked>('alerts/mark', { id: a.id, preview: true })
+      .then((r) => r.releases?.map((w) => w.name), () => undefined) // an older daemon has no preview
+      .then((names) => (names ? setReleases(names) : mark({ ack: true })));
   const edges = alerts.flatMap((o) => o.details?.edges ?? []).sort((x, y) => Date.parse(x.first) - Date.parse(y.first));
   const decidable = !edges.length || edges.some((e) => !e.quarantined); // no rule allows what a quarantine blocks
   useEffect(() => edges[0] && actions.select(a.client.service, edges[0].server), [a.id]);
@@ -122,9 +127,18 @@ function Incident({ alerts, actions }: { alerts: Alert[]; actions: Actions }) {
       <div class="buttons">
         {decidable && <button onClick={() => ask(true)}>Allow…</button>}
         {decidable && <button onClick={() => ask(false)}>Deny…</button>}
-        <Act onClick={() => mark({ ack: true })}>Acknowledge</Act>
+        <Act onClick={acknowledge}>Acknowledge</Act>
         <Act onClick={() => mark({ mute: new Date(Date.now() + 8 * 3600_000) })}>Mute for 8 h</Act>
       </div>
+      {releases && (
+        <>
+          <p>This ends the quarantine of {releases.map(show).join(', ')}.</p>
+          <div class="buttons">
+            <Act class="primary" onClick={() => (setReleases(undefined), mark({ ack: true }))}>Acknowledge and release</Act>
+            <button onClick={() => setReleases(undefined)}>Cancel</button>
+          </div>
+        </>
+      )}
       {decidable && a.client.workload && <QuarantineChange request={{ alert: a.id }} actions={actions} />}
       <Told error={error} />
       {change && (

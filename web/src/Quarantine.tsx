@@ -40,6 +40,12 @@ export function QuarantineChange({ request, actions, onDone }: ChangeProps) {
       {preview && (
         <>
           <p>{describe(preview)}</p>
+          {preview.fronts?.map((f) => f.problem && (
+            <p key={f.name}>
+              Service {show(f.name)} can still send {f.quarantined} in {f.backends} calls to it, and those fail: {show(f.problem)}.
+              {f.detach && <> To take it out: <code>{show(f.detach)}</code></>}
+            </p>
+          ))}
           <div class="buttons">
             <Act class="primary" onClick={() => ask(false)}>{word}</Act>
             <button onClick={() => setPreview(undefined)}>Cancel</button>

@@ -2,7 +2,7 @@
 
 import { useEffect, useMemo, useRef, useState } from 'preact/hooks';
 import { get, type Alert, type Graph, type Status } from './api';
-import { edgeID } from './model';
+import { edgeID, withoutAcknowledged } from './model';
 import { learnNames } from './text';
 
 export interface Live {
@@ -56,9 +56,10 @@ export function useLive() {
       rest = restMax;
       const asked = Date.now();
       try {
-        const [graph, status, alerts] = await Promise.all([get<Graph>('graph'), get<Status>('status'), get<Alert[]>('alerts')]);
+        const [observed, status, alerts] = await Promise.all([get<Graph>('graph'), get<Status>('status'), get<Alert[]>('alerts')]);
         if (gone) return;
-        learnNames(graph.nodes, status);
+        learnNames(observed.nodes, status);
+        const graph = withoutAcknowledged(observed);
         for (const a of alerts) { // the stream has only the flows of one node, but alerts are shared
           for (const e of a.details?.edges ?? []) {
             const id = edgeID({ ...e, client: e.client ?? a.client.service } as never);

@@ -122,6 +122,16 @@ const isSystem = (n: GraphNode) => Number(namespaceOf(n.name).endsWith('-system'
 /** hostOf is the cluster node that a graph node stands for, if any. */
 export const hostOf = (n: GraphNode) => (n.name.startsWith('node:') ? n.name.slice('node:'.length) : n.kind === 'world' ? n.nodes?.[0] : undefined);
 
+/** withoutAcknowledged removes the blocked calls that were acknowledged, and the peers without workloads that have no others. */
+export function withoutAcknowledged(graph: Graph): Graph {
+  const isOver = (e: Edge) => e.acknowledged && (e.verdict === 'deny' || !e.count);
+  const edges = graph.edges.filter((e) => !isOver(e));
+  if (edges.length === graph.edges.length) return graph;
+  const ends = (list: Edge[]) => new Set(list.flatMap((e) => [e.client, e.server]));
+  const [before, after] = [ends(graph.edges), ends(edges)];
+  return { ...graph, edges, nodes: graph.nodes.filter((n) => n.workloads > 0 || after.has(n.name) || !before.has(n.name)) };
+}
+
 /** withEdges adds the edges that a graph does not have yet. */
 function withEdges(graph: Graph, edges: Edge[]): Graph {
   if (!edges.length) return graph;

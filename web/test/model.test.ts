@@ -1,6 +1,6 @@
 import { afterEach, expect, test } from 'vitest';
 import type { Edge, Graph } from '../src/api';
-import { clientCard, nameOfCard, picture, sharedServices, type View } from '../src/model';
+import { clientCard, nameOfCard, picture, sharedServices, withoutAcknowledged, type View } from '../src/model';
 import { learnNames, named, words } from '../src/text';
 
 afterEach(() => learnNames([], {}));
@@ -123,4 +123,17 @@ test('nodes, the API server and host-network pods are not visitors or isolated s
   expect(p.cards.filter((c) => c.kind === 'host').map((c) => [c.label, c.hosts])).toEqual([['a', ['ops/proxy']], ['b', ['ops/proxy']]]);
   expect(p.cardOf.get('default/kubernetes')).toBe(p.cardOf.get('kube-apiserver'));
   expect(p.lines).toHaveLength(4);
+});
+
+test('acknowledged calls leave the map with the peers that only they reached', () => {
+  const blocked = { count: 0, denied: 1, verdict: 'deny' } as const;
+  const g = graph(
+    edge('shop/web', 'shop/db', { acknowledged: true }), // it is allowed again
+    edge('shop/web', 'shop/cache', { ...blocked, acknowledged: true }),
+    edge('shop/web', '203.0.113.7', { ...blocked, acknowledged: true }),
+    edge('shop/web', '203.0.113.8', blocked),
+  );
+  const shown = withoutAcknowledged({ ...g, nodes: g.nodes.map((n) => (n.kind === 'service' ? n : { ...n, workloads: 0 })) });
+  expect(shown.edges.map((e) => e.server)).toEqual(['shop/db', '203.0.113.8']);
+  expect(shown.nodes.map((n) => n.name)).toEqual(['shop/web', 'shop/db', 'shop/cache', '203.0.113.8']);
 });

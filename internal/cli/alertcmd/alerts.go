@@ -14,7 +14,6 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/history"
-	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
 var (
@@ -43,8 +42,6 @@ func (f *alertFilter) flags(a *app, cmd *cobra.Command) {
 	flags.StringVar(&f.severity, "severity", "", "minimum severity: "+strings.Join(severities, ", "))
 	flags.StringVar(&f.service, "service", "", "only alerts involving this service")
 	flags.StringVar(&f.since, "since", "", "only alerts since a time, such as 90m, 7d, 03:00 or 2026-01-31T03:00")
-	flags.BoolVar(&f.all, "all", false, "include acknowledged and muted alerts")
-	flags.IntVar(&f.limit, "limit", 0, "maximum number of recent alerts (0 for all)")
 	cli.Complete(cmd, "kind", alertKinds...)
 	cli.Complete(cmd, "severity", severities...)
 	a.CompleteServices(cmd, "service")
@@ -135,6 +132,8 @@ To see one alert and what to do about it, run "bulkhead alerts show ID".`,
 		},
 	})
 	filter.flags(a, cmd)
+	cmd.Flags().BoolVar(&filter.all, "all", false, "include acknowledged and muted alerts")
+	cmd.Flags().IntVar(&filter.limit, "limit", 0, "maximum number of recent alerts (0 for all)")
 	cmd.Flags().BoolVarP(&follow, "follow", "f", false, "stream new alerts")
 	cmd.AddCommand(a.alertShow(), a.alertChange(true), a.alertChange(false), a.alertAck(), a.alertMute(), a.alertQuarantine())
 	return a.Everyday(cmd, "also list every alert with its full message, like -o wide")
@@ -241,7 +240,7 @@ func readAlert(raw json.RawMessage) (alert.Alert, error) {
 func partyName(p cli.Platform, end alert.Party) string {
 	switch {
 	case end.Workload != "":
-		return workloadName(p, end.Workload, end.Service)
+		return cli.ShownWorkload(p, end.Workload, end.Service)
 	case end.Service != "" && end.Addr.IsValid() && end.Service != end.Addr.String():
 		return p.End(end.Service) + " " + end.Addr.String()
 	case end.Service != "":
@@ -250,14 +249,6 @@ func partyName(p cli.Platform, end alert.Party) string {
 		return end.Addr.String()
 	}
 	return ""
-}
-
-// workloadName returns the name of a workload of a service. A container has the name that its engine shows.
-func workloadName(p cli.Platform, name, service string) string {
-	if p.Name(service) == service {
-		return name
-	}
-	return strings.TrimPrefix(name, policy.DefaultNamespace+"/")
 }
 
 func alertPort(al alert.Alert) string {

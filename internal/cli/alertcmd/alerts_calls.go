@@ -88,6 +88,8 @@ func title(p cli.Platform, al *alert.Alert) string {
 
 	text := callerOf(p, al, calls)
 	switch {
+	case al.OnlyQuarantined():
+		text += " " + blocked(al) + " by a quarantine from calling " + target
 	case blocked(al) != "":
 		text += " " + blocked(al) + " from calling " + target
 	case al.Kind == alert.NewEdge:

@@ -85,6 +85,11 @@ func (a *app) runAlertChange(cmd *cobra.Command, c *changecmd.Change, req api.Al
 			return err
 		}
 	}
+	if c.Yes && !a.PrintsText() { // otherwise the notes or the question have named them
+		if err := a.ConfirmReleases(plan.Releases, c.Yes); err != nil {
+			return err
+		}
+	}
 	return a.applyAlertChange(cmd, c, plan, req, files)
 }
 
@@ -161,11 +166,15 @@ func (a *app) confirmRules(cmd *cobra.Command, req api.AlertChangeRequest, shown
 	default:
 		effect = "this records that the connections are refused"
 	}
+	if len(shown.Releases) > 0 {
+		effect += ", and ends " + quote.Text(cli.QuarantineOf(a.Platform(), shown.Releases))
+	}
 	if err := a.Confirm(effect); err != nil {
 		return shown, err
 	}
 	plan, err := a.Client().AlertChange(cmd.Context(), req)
-	if err == nil && (!slices.Equal(plan.Rules, shown.Rules) || !slices.Equal(plan.Learn, shown.Learn) || !reflect.DeepEqual(plan.Effect, shown.Effect)) {
+	isSame := slices.Equal(plan.Rules, shown.Rules) && slices.Equal(plan.Learn, shown.Learn) && slices.Equal(plan.Releases, shown.Releases)
+	if err == nil && (!isSame || !reflect.DeepEqual(plan.Effect, shown.Effect)) {
 		err = cli.Refused("the policies or the alert changed after the preview; nothing was changed; run the command again")
 	}
 	return plan, err

@@ -12,21 +12,6 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/model/history"
 )
 
-func (a *app) alertAck() *cobra.Command {
-	var message string
-	cmd := &cobra.Command{
-		Use:               "ack ID...",
-		Short:             "Acknowledge alerts, so that they are sent again only if they escalate",
-		Args:              someAlerts,
-		ValidArgsFunction: a.OneOf(a.alertIDs),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			return a.mark(cmd, args, api.AlertMark{Ack: true, Message: message})
-		},
-	}
-	cmd.Flags().StringVarP(&message, "message", "m", "", "reason to record in the audit log")
-	return cmd
-}
-
 func (a *app) alertMute() *cobra.Command {
 	var until, message string
 	cmd := &cobra.Command{
@@ -39,7 +24,7 @@ func (a *app) alertMute() *cobra.Command {
 			if err != nil {
 				return cli.Usage(cmd, "%v", err)
 			}
-			return a.mark(cmd, args, api.AlertMark{Mute: &t, Message: message})
+			return a.mark(cmd, marksOf(args, api.AlertMark{Mute: &t, Message: message}))
 		},
 	}
 	cmd.Flags().StringVar(&until, "until", "", "end of the mute: a duration (8h), a date (2026-12-18) or a time (2026-12-18T14:00:00Z)")
@@ -68,17 +53,27 @@ func someArgs(message string) cobra.PositionalArgs {
 
 var someAlerts = someArgs("at least one alert ID is required")
 
-// mark applies one action to each of the alerts. An unknown alert does not prevent it for the others.
-func (a *app) mark(cmd *cobra.Command, ids []string, m api.AlertMark) error {
+// marksOf returns a copy of a mark for each ID.
+func marksOf(ids []string, m api.AlertMark) (marks []api.AlertMark) {
+	for _, m.ID = range ids {
+		marks = append(marks, m)
+	}
+	return marks
+}
+
+// mark applies each of the marks. An unknown alert does not prevent that for the others.
+func (a *app) mark(cmd *cobra.Command, marks []api.AlertMark) error {
 	var errs []error
-	for _, id := range ids {
-		m.ID = id
+	for _, m := range marks {
 		r, err := a.Client().MarkAlert(cmd.Context(), m)
+		if len(m.Listed) > 0 && api.HasCode(err, api.BadRequest) {
+			return fmt.Errorf("%w; a daemon up to v0.8.0 acknowledges alerts only by their IDs", err)
+		}
 		if err != nil {
 			errs = append(errs, err)
 			continue
 		}
-		errs = append(errs, cli.Render(a.Env, Marked{AlertMarked: r, ID: id, MutedUntil: m.Mute}, PrintMarked))
+		errs = append(errs, cli.Render(a.Env, Marked{AlertMarked: r, ID: m.ID, MutedUntil: m.Mute}, PrintMarked))
 	}
 	return errors.Join(errs...)
 }
@@ -98,6 +93,9 @@ func PrintMarked(v cli.View, r Marked) {
 	}
 	if r.Alerts > 1 {
 		outcome += fmt.Sprintf(", all %d alerts with this ID", r.Alerts)
+	}
+	if r.Releases != nil {
+		outcome += "; that has ended " + cli.QuarantineOf(v.Platform, *r.Releases)
 	}
 	if r.StaysOpen != "" {
 		outcome = "stays open, because " + v.Invoked(r.StaysOpen)

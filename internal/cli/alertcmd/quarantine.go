@@ -28,10 +28,11 @@ func (a *app) quarantine() *cobra.Command {
 		Use:   "quarantine [POD | SERVICE | ALERT]",
 		Short: "Cut a workload off, or list the quarantines",
 		Long: `Cut off a pod or container, a service with its future replicas, or the workloads of an alert, in every mode.
-Their open connections end, they reach nothing, and only their node can still call them.
+Their open connections end, they reach nothing, and only their node can still call them. Enforced peers refuse them too,
+and a Service's calls go to its other replicas.
 
 A quarantine lasts until --for or --lift ends it. That of an alert also ends when you acknowledge, allow or deny
-the alert. The exit code is 3 if a node does not confirm the change. Without an argument, list the quarantines.`,
+the alert by its ID. The exit code is 3 if a node does not confirm the change. Without an argument, list the quarantines.`,
 		Example: `  bulkhead quarantine shop/web --for 2h
   bulkhead quarantine shop/web --lift`,
 		ValidArgsFunction: a.OneOf(a.ServiceNames),
@@ -109,6 +110,8 @@ func (a *app) liftOfGone(ctx context.Context, r api.QuarantineRequest, name stri
 		switch {
 		case q.Alert == name:
 			r.Alert = name
+		case q.Service != "" && q.Service == a.Qualified(name):
+			r.Services = []string{q.Service}
 		case q.Name != a.Qualified(name):
 			continue
 		case q.Kind == api.QuarantineOfService:
@@ -131,7 +134,7 @@ func (a *app) changeQuarantine(ctx context.Context, r api.QuarantineRequest, f q
 		return err
 	}
 	if f.dryRun {
-		return cli.Render(a.Env, QuarantineResult{QuarantineResult: preview, DryRun: true}, PrintQuarantine)
+		return cli.Render(a.Env, QuarantineResult{QuarantineResult: preview, DryRun: true, Advice: detachAdvice(preview)}, PrintQuarantine)
 	}
 	if a.PrintsText() {
 		if err := cli.RenderPart(a.Env, a.Out, preview, printQuarantinePreview); err != nil {
@@ -155,6 +158,12 @@ func (a *app) changeQuarantine(ctx context.Context, r api.QuarantineRequest, f q
 	}
 	for _, warning := range result.Warnings {
 		a.Warn("%s", warning)
+	}
+	if a.PrintsText() { // the preview has asked no other node
+		wasShown := func(f api.QuarantinedFront) bool { return slices.Contains(preview.Fronts, f) }
+		if err := cli.RenderPart(a.Env, a.Out, slices.DeleteFunc(slices.Clone(result.Fronts), wasShown), printFronts); err != nil {
+			return err
+		}
 	}
 	if err := cli.Render(a.Env, quarantineResultOf(a.Platform(), result), printQuarantineOutcome); err != nil {
 		return err

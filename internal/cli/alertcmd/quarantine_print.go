@@ -7,6 +7,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/advice"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/count"
 )
 
@@ -19,7 +20,7 @@ func quarantineName(p cli.Platform, q api.Quarantine, known []api.QuarantinedWor
 		return p.Name(q.Name)
 	}
 	if i := slices.IndexFunc(known, func(w api.QuarantinedWorkload) bool { return w.Name == q.Name }); i >= 0 {
-		return workloadName(p, q.Name, known[i].Service)
+		return cli.ShownWorkload(p, q.Name, known[i].Service)
 	}
 	return q.Name
 }
@@ -41,11 +42,14 @@ func printQuarantinePreview(v cli.View, r api.QuarantineResult) {
 	subject := count.List(quarantineNames(v.Platform, r), maxNames)
 	if r.Lifted {
 		v.Prose("The policies and the mode of %s will apply again.", subject)
+		if len(r.Ended) > 0 {
+			v.Prose("This also lifts the quarantines of its ended %ss: %s.", workloadTerm(v.Platform), count.List(r.Ended, maxNames))
+		}
 		return
 	}
 
 	if r.Quarantines[0].Kind == api.QuarantineOfService {
-		running := cli.Names(r.Workloads, func(w api.QuarantinedWorkload) string { return workloadName(v.Platform, w.Name, w.Service) })
+		running := cli.Names(r.Workloads, func(w api.QuarantinedWorkload) string { return cli.ShownWorkload(v.Platform, w.Name, w.Service) })
 		subject += " (" + count.List(append(running, "every new replica"), maxNames) + ")"
 	}
 	v.Prose("%s will reach nothing.", subject)
@@ -56,6 +60,21 @@ func printQuarantinePreview(v cli.View, r api.QuarantineResult) {
 	}
 	if r.Spared > 0 {
 		v.Prose("%s connected.", cli.Plural(r.Spared, "other replica stays", "other replicas stay"))
+	}
+	printFronts(v, r.Fronts)
+}
+
+// printFronts says what becomes of the calls that Kubernetes Services would send to the workloads.
+func printFronts(v cli.View, fronts []api.QuarantinedFront) {
+	for _, f := range fronts {
+		if f.Problem == "" {
+			v.Prose("Service %s will send its calls to the other replicas; %d in %d connect a second or more later.", f.Name, f.Quarantined, f.Backends)
+			continue
+		}
+		v.Prose("Service %s can still send %d in %d calls to it, and those fail: %s.", f.Name, f.Quarantined, f.Backends, f.Problem)
+		if f.Detach != "" {
+			v.Verbatim("To take it out of the Service, still in quarantine: ", f.Detach)
+		}
 	}
 }
 
@@ -76,7 +95,9 @@ func printQuarantineOutcome(v cli.View, r QuarantineResult) {
 		label = "To release it, acknowledge the alert, or run: "
 	}
 	for _, x := range r.Advice {
-		v.Verbatim(label, x.Command)
+		if x.Purpose == advice.Release {
+			v.Verbatim(label, x.Command)
+		}
 	}
 }
 

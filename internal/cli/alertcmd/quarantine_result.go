@@ -18,7 +18,7 @@ type QuarantineResult struct {
 	api.QuarantineResult
 	DryRun   bool            `json:"dryRun,omitempty"`
 	Complete bool            `json:"complete,omitempty"` // the nodes of all workloads have confirmed the change
-	Advice   []advice.Advice `json:"advice,omitempty"`   // the commands that lift new quarantines
+	Advice   []advice.Advice `json:"advice,omitempty"`   // the commands that lift new quarantines, and that take their pods out of Services
 }
 
 func quarantineResultOf(p cli.Platform, r api.QuarantineResult) QuarantineResult {
@@ -34,6 +34,7 @@ func quarantineResultOf(p cli.Platform, r api.QuarantineResult) QuarantineResult
 	}
 	if id := r.Quarantines[0].Alert; id != "" {
 		release(id, servicesOf(r.Workloads)...)
+		out.Advice = append(out.Advice, detachAdvice(r)...)
 		return out
 	}
 	for _, q := range r.Quarantines {
@@ -43,7 +44,20 @@ func quarantineResultOf(p cli.Platform, r api.QuarantineResult) QuarantineResult
 		}
 		release(quarantineName(p, q, r.Workloads), services...)
 	}
+	out.Advice = append(out.Advice, detachAdvice(r)...)
 	return out
+}
+
+// detachAdvice returns the commands that take quarantined pods out of the Services whose calls can still fail.
+func detachAdvice(r api.QuarantineResult) (list []advice.Advice) {
+	for _, f := range r.Fronts {
+		isKnown := slices.ContainsFunc(list, func(x advice.Advice) bool { return x.Command == f.Detach })
+		if f.Problem != "" && f.Detach != "" && !isKnown {
+			services := cli.Names(r.Quarantines, func(q api.Quarantine) string { return q.Service })
+			list = append(list, advice.Advice{Command: f.Detach, Purpose: advice.Detach, Services: services})
+		}
+	}
+	return list
 }
 
 func servicesOf(workloads []api.QuarantinedWorkload) []string {
@@ -60,7 +74,7 @@ func quarantineError(p cli.Platform, r api.QuarantineResult) error {
 	var lines []string
 	for _, w := range r.Workloads {
 		if w.Problem != "" {
-			lines = append(lines, fmt.Sprintf("%s %s: %s", workloadName(p, w.Name, w.Service), state, w.Problem))
+			lines = append(lines, fmt.Sprintf("%s %s: %s", cli.ShownWorkload(p, w.Name, w.Service), state, w.Problem))
 		}
 	}
 	if len(lines) == 0 {
@@ -88,7 +102,7 @@ func (a *app) listQuarantines(ctx context.Context) error {
 
 	list := []ListedQuarantine{}
 	for _, q := range all.Quarantines {
-		if a.InNamespace(append(servicesOf(q.Workloads), q.Name)...) {
+		if a.InNamespace(append(servicesOf(q.Workloads), q.Name, q.Service)...) {
 			list = append(list, ListedQuarantine{q, a.quarantineState(q)})
 		}
 	}
@@ -99,7 +113,7 @@ func (a *app) quarantineState(q api.Quarantine) string {
 	p := a.Platform()
 	for _, w := range q.Workloads {
 		if w.Problem != "" {
-			return workloadName(p, w.Name, w.Service) + " is not cut off completely: " + w.Problem
+			return cli.ShownWorkload(p, w.Name, w.Service) + " is not cut off completely: " + w.Problem
 		}
 	}
 	switch {

@@ -106,7 +106,7 @@ func printFacts(v cli.View, al *ShownAlert, d *alert.Details) {
 	}
 	v.Item("alert      ", "%s  %s  %s, seen on %s", al.ID, cli.Toned(string(al.Severity)), al.Kind, al.Node)
 	if len(d.Workloads) > 0 {
-		names := cli.Names(d.Workloads, func(name string) string { return workloadName(v.Platform, name, al.Client.Service) })
+		names := cli.Names(d.Workloads, func(name string) string { return cli.ShownWorkload(v.Platform, name, al.Client.Service) })
 		v.Item("by         ", "%s", strings.Join(names, ", "))
 	}
 	if !d.Acked.IsZero() {

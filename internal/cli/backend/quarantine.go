@@ -1,6 +1,7 @@
 package backend
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -43,9 +44,9 @@ func (b *Cluster) quarantine(ctx context.Context, r api.QuarantineRequest) (api.
 		for _, q := range preview.Quarantines {
 			dry.Workloads = append(dry.Workloads, q.Name)
 		}
-		err = b.annotate(ctx, dry) // only checks the right
+		err = b.annotate(ctx, dry, preview) // only checks the right
 	} else {
-		err = b.annotate(ctx, r)
+		err = b.annotate(ctx, r, preview)
 	}
 	fragile := b.replacementWarnings(ctx, r)
 	preview.Warnings = append(preview.Warnings, fragile...)
@@ -69,6 +70,7 @@ func (b *Cluster) quarantine(ctx context.Context, r api.QuarantineRequest) (api.
 			out.Quarantines[i].Source = state.QuarantineByNamespace
 		}
 		out.Warnings = append(out.Warnings, fragile...)
+		out.Ended = preview.Ended // the daemon may have seen their lifts already
 		err = withSuffix(err, "; the change is stored in the Namespace")
 	}
 	return out, err
@@ -103,12 +105,14 @@ func (b *Cluster) replacementWarnings(ctx context.Context, r api.QuarantineReque
 // place of that, because a team acknowledges none.
 func (b *Cluster) previewAsTeam(ctx context.Context, r api.QuarantineRequest) (_ api.QuarantineRequest, out api.QuarantineResult, err error) {
 	out = api.QuarantineResult{Lifted: r.Lift, Workloads: []api.QuarantinedWorkload{}}
+	ofAlert := map[string]string{} // the service of each workload
 	if r.Alert != "" {
 		alerts, err := b.daemon.Alerts(ctx, "", 0)
 		for _, raw := range alerts {
 			var a alert.Alert
 			if json.Unmarshal(raw, &a) == nil && a.ID == r.Alert && a.Client.Workload != "" {
 				r.Workloads = ordered.Union(r.Workloads, []string{a.Client.Workload})
+				ofAlert[a.Client.Workload] = a.Client.Service
 			}
 		}
 		if err != nil {
@@ -124,12 +128,17 @@ func (b *Cluster) previewAsTeam(ctx context.Context, r api.QuarantineRequest) (_
 	services := slices.Clone(r.Services)
 	for _, o := range orders {
 		o.InNamespace = true
-		out.Quarantines = append(out.Quarantines, o.Row())
-		for _, s := range b.servicesIn(ctx, o.Namespace) {
-			if o.Kind == api.QuarantineOfWorkload && slices.Contains(s.Workloads, o.Name) {
-				services = append(services, s.Name)
-			}
+		if o.Kind == api.QuarantineOfWorkload {
+			o.Service = cmp.Or(ofAlert[o.String()], b.serviceOf(ctx, o.Namespace, o.Name))
+			services = append(services, o.Service)
 		}
+		out.Quarantines = append(out.Quarantines, o.Row())
+	}
+
+	if r.Lift {
+		out.Ended = b.endedPods(ctx, orders)
+	} else {
+		out.Fronts = b.frontsAsTeam(ctx, orders)
 	}
 
 	graph, err := b.daemon.Graph(ctx)
@@ -147,8 +156,20 @@ func (b *Cluster) servicesIn(ctx context.Context, namespace string) []api.Servic
 	return list
 }
 
-// annotate writes the services and workloads of a request to their Namespaces.
-func (b *Cluster) annotate(ctx context.Context, r api.QuarantineRequest) error {
+// serviceOf returns the service of a pod, or "" if that is unknown.
+func (b *Cluster) serviceOf(ctx context.Context, namespace, pod string) string {
+	for _, s := range b.servicesIn(ctx, namespace) {
+		if slices.Contains(s.Workloads, pod) {
+			return s.Name
+		}
+	}
+	return ""
+}
+
+// annotate writes the services and workloads of a request to their Namespaces. Its preview has the services of those
+// workloads, and the ended ones that a lift includes.
+func (b *Cluster) annotate(ctx context.Context, r api.QuarantineRequest, preview api.QuarantineResult) error {
+	r.Workloads = slices.Concat(r.Workloads, preview.Ended)
 	orders, err := state.QuarantineOrdersOf(r, time.Now().UTC().Truncate(time.Millisecond))
 	if err != nil {
 		return err
@@ -157,6 +178,9 @@ func (b *Cluster) annotate(ctx context.Context, r api.QuarantineRequest) error {
 	byNamespace := map[string][]state.QuarantineOrder{}
 	for _, o := range orders {
 		o.Who = who
+		if i := slices.IndexFunc(preview.Quarantines, func(q api.Quarantine) bool { return q.Kind == o.Kind && q.Name == o.String() }); i >= 0 {
+			o.Service = preview.Quarantines[i].Service
+		}
 		byNamespace[o.Namespace] = append(byNamespace[o.Namespace], o)
 		if !o.Lift || o.Kind != api.QuarantineOfService {
 			continue

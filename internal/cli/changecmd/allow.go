@@ -29,7 +29,8 @@ const callHelp = `CLIENT and SERVER are each a service ([NAMESPACE/]NAME), "worl
 DNS name, a Kubernetes Service or "kube-apiserver". PORT is 5432, UDP/53, 8000-8100 or the name of a container port.
 With "lookup" in place of the port, SERVER is a DNS name that CLIENT only resolves.
 The ID of an alert stands for its connections; SUBJECT limits them, as in shop/db, shop/db:TCP/5432 or
-from:198.51.100.7. Subjects that name no outside client cover only the first.
+from:198.51.100.7. Subjects that name no outside client cover only the first. Deciding a whole alert ends its
+quarantine; the command says so, and asks on a terminal.
 
 The command prints the exact change in permissions, and returns when it is active. It records the decision for
 "bulkhead review", and "bulkhead undo" reverts both. It asks for confirmation only for an alert without subjects, which

@@ -35,6 +35,9 @@ func PrintPatch(v cli.View, o Decided) {
 	cli.PrintEffectLines(v, cli.EffectLines(v.Platform, &o.Effect), cli.Tense(o.Active && !o.Prompted))
 	cli.PrintRows(v, "breaks", o.Breaks)
 	cli.PrintRows(v, "denies", o.Denies)
+	if len(o.Releases) > 0 {
+		v.Item("ends   ", "%s", cli.QuarantineOf(v.Platform, o.Releases))
+	}
 	for _, text := range o.Learn {
 		v.Item("learns ", "%s", terminal.Message(v.Invoked(text)))
 	}

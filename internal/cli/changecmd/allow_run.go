@@ -16,6 +16,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/model/change"
 	"github.com/bulkhead-firewall/bulkhead/internal/policytools/folder"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 )
 
 // decide shows the patch for an intent, and applies or writes it.
@@ -140,10 +141,14 @@ func (a *app) writePatch(ctx context.Context, d *decision, o *Decided) (err erro
 func (a *app) applyPatch(ctx context.Context, d *decision, o *Decided) error {
 	unnamed := d.intent.Alert != "" && len(d.intent.Subjects) == 0
 	d.intent.Subjects = o.Subjects // connections that join the alert from now on are not covered
+	var err error
 	if unnamed && !d.Yes && len(o.Edits)+len(o.Learn) > 0 {
-		if err := a.confirmPatch(ctx, d, o); err != nil {
-			return err
-		}
+		err = a.confirmPatch(ctx, d, o)
+	} else {
+		err = a.ConfirmReleases(o.Releases, d.Yes)
+	}
+	if err != nil {
+		return err
 	}
 
 	var result api.ApplyResult
@@ -195,11 +200,15 @@ func ApplyRebased(p *api.Patch, apply func(api.Patch) error, compute func() (api
 // confirmPatch prompts, and then computes the patch again, so that it keeps what others have changed in the meantime.
 func (a *app) confirmPatch(ctx context.Context, d *decision, o *Decided) error {
 	o.Prompted = true
-	if err := ask(a.Env, *o, PrintPatch, "this decides all calls of alert "+d.intent.Alert); err != nil {
+	question := "this decides all calls of alert " + d.intent.Alert
+	if len(o.Releases) > 0 {
+		question += ", and ends " + quote.Text(cli.QuarantineOf(a.Platform(), o.Releases))
+	}
+	if err := ask(a.Env, *o, PrintPatch, question); err != nil {
 		return err
 	}
 	fresh, err := a.Patch(ctx, d.intent)
-	if err == nil && !reflect.DeepEqual(fresh.Effect, o.Effect) {
+	if err == nil && (!reflect.DeepEqual(fresh.Effect, o.Effect) || !slices.Equal(fresh.Releases, o.Releases)) {
 		return cli.Refused("another change has altered the effect; nothing was changed; run the command again")
 	}
 	fresh.Notes = o.Notes // they have been shown, and include those about the preview

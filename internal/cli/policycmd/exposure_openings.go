@@ -1,11 +1,13 @@
 package policycmd
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/past"
+	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
 )
 
 // confirmTime is the longest time between a change and the open period that it is shown with.
@@ -33,6 +35,8 @@ type pastService struct {
 	Strangers []*past.Caller `json:"strangers,omitempty"`
 	// StrangersNeededOpening is set if each of them would otherwise have been blocked.
 	StrangersNeededOpening bool `json:"strangersNeededOpening,omitempty"`
+
+	Clients []string `json:"clients,omitempty"` // if the command names the service: all that got in, whatever admitted them
 }
 
 // opening is a period in which a service was open, a change that allowed more, or a change with the period that it began.
@@ -75,6 +79,17 @@ func pastResultOf(x past.Exposure) PastExposureResult {
 		r.Services = append(r.Services, row)
 	}
 	return r
+}
+
+// addClients names all clients that got into each service.
+func (r *PastExposureResult) addClients() {
+	for i := range r.Services {
+		s := &r.Services[i]
+		for _, c := range s.Callers {
+			s.Clients = append(s.Clients, cmp.Or(c.Client, "others"))
+		}
+		s.Clients = ordered.Union(s.Clients)
+	}
 }
 
 // openingsOf returns the openings of a service in order.

@@ -94,3 +94,18 @@ func TestOpeningsHideNoClient(t *testing.T) {
 		}
 	}
 }
+
+func TestNamedServiceListsEveryClient(t *testing.T) {
+	s := &past.Service{Service: "shop/db", Periods: []past.Period{period(at(10, 0), at(20, 0), past.Enforced, "")}}
+	for _, name := range strings.Fields("a b c d e f g a") {
+		s.Callers = append(s.Callers, &past.Caller{Client: "shop/" + name, Verdict: "allow", Mode: "enforce", Rule: "db"})
+	}
+	r := pastResultOf(past.Exposure{Since: at(10, 0), Until: at(20, 0), Services: []*past.Service{s}})
+	r.addClients()
+
+	var out strings.Builder
+	PrintPastExposure(cli.NewView(&out, cli.Platform{}, false), r)
+	if want := "All clients that got in: shop/a, shop/b, shop/c, shop/d, shop/e, shop/f, shop/g."; !strings.Contains(out.String(), want) {
+		t.Errorf("got\n%s\nwant %q", &out, want)
+	}
+}

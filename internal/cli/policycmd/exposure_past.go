@@ -45,6 +45,9 @@ func (a *app) pastExposure(cmd *cobra.Command, f *exposureFlags, args []string) 
 	}
 
 	r := pastResultOf(x)
+	if len(args) > 0 {
+		r.addClients()
+	}
 	if a.Kube == nil {
 		status, _ := a.RawClient().Status(cmd.Context()) // without it, each change is printed without its node
 		r.Node = status.Node

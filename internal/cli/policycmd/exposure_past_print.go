@@ -38,6 +38,9 @@ func PrintPastExposure(v cli.View, r PastExposureResult) {
 			}
 			v.Line("")
 		}
+		if len(s.Clients) > 0 {
+			v.Prose("All clients that got in: %s.", strings.Join(cli.Names(s.Clients, func(c string) string { return cli.PeerName(v.End(c)) }), ", "))
+		}
 		if s.UnknownSeconds > 0 && (len(s.Openings) > 0 || s.EnforcedSeconds > 0) {
 			v.Prose("Another %s are unknown.", lastingSeconds(s.UnknownSeconds))
 		}

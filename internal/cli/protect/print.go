@@ -184,9 +184,10 @@ func printDecisions(v cli.View, page *paragraphs, d Decisions) {
 	if len(d.Sweeps) > 0 {
 		page.end()
 	}
-	for _, sweep := range d.Sweeps {
-		v.Warning("sweep   ", "%s", sweep.Layout())
+	for i, sweep := range d.Sweeps {
+		v.DetailIf(i >= maxSweeps).Warning("sweep   ", "%s", sweep.Layout())
 	}
+	v.CountDetails("Sweeps: ", len(d.Sweeps)-maxSweeps)
 	if d.Total == 0 {
 		return
 	}
@@ -194,6 +195,7 @@ func printDecisions(v cli.View, page *paragraphs, d Decisions) {
 	page.end()
 	v.Prose("%s your decision:", cli.Plural(d.Total, "call needs", "calls need"))
 	for _, c := range d.Calls {
+		v := v.DetailIf(c.Detail)
 		seen := ""
 		if !c.Last.IsZero() {
 			seen = fmt.Sprintf(" (%s, last %s ago)", cli.Plural(int(c.Times), "time", "times"), cli.Age(c.Last))
@@ -205,10 +207,20 @@ func printDecisions(v cli.View, page *paragraphs, d Decisions) {
 		v.Toned(tone, label, "%s%s: %s", c.Call, seen, c.Reason)
 		printAlternatives(v, c.Advice)
 	}
-	for _, s := range []rollout.Sentence{d.More, d.Trial} {
-		if s.Text != "" {
-			v.Prose("%s", s.Layout())
-		}
+	for _, c := range d.Clients {
+		v.Toned(terminal.Loss, "denied   ", "%s", c.Summary)
+	}
+	if d.MoreClients > 0 {
+		v.Line("and the calls of %s", cli.Plural(d.MoreClients, "other client", "other clients"))
+	}
+	if len(d.Clients) > 0 {
+		v.DetailsHint("each call with the commands that decide it")
+	}
+	if d.More.Text != "" {
+		v.Detail().Prose("%s", d.More.Layout())
+	}
+	if d.Trial.Text != "" {
+		v.Prose("%s", d.Trial.Layout())
 	}
 	page.end()
 }

@@ -187,6 +187,20 @@ type Decisions struct {
 	Calls  []Decision         `json:"calls,omitempty"`
 	More   rollout.Sentence   `json:"more,omitzero"`  // how to list those that Calls omits
 	Trial  rollout.Sentence   `json:"trial,omitzero"` // how to allow those of trials together
+
+	// If there are more than a few calls, these sum up those that are details.
+	Clients     []ClientCalls `json:"clients,omitempty"`
+	MoreClients int           `json:"moreClients,omitempty"` // those that Clients omits
+}
+
+// ClientCalls are the denied calls of one client.
+type ClientCalls struct {
+	Client string `json:"client"`
+	Calls  int    `json:"calls"`
+	Passed int    `json:"passed,omitempty"` // those of Calls that were not blocked
+	Attack bool   `json:"attack,omitempty"` // some belong to an attack
+
+	Summary string `json:"summary"`
 }
 
 // Decision is a call that awaits a decision.
@@ -194,7 +208,8 @@ type Decision struct {
 	Call   string          `json:"call"`
 	Passed bool            `json:"passed,omitempty"`
 	Times  uint64          `json:"times,omitempty"`
-	Last   time.Time       `json:"last,omitzero"` // zero for a lookup
+	Last   time.Time       `json:"last,omitzero"`    // zero for a lookup
+	Detail bool            `json:"detail,omitempty"` // only --details prints it
 	Reason string          `json:"reason"`
 	Advice []advice.Advice `json:"advice,omitempty"`
 }

@@ -22,6 +22,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
+	"github.com/bulkhead-firewall/bulkhead/internal/cli/alertcmd"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli/changecmd"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli/policycmd"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli/protect"
@@ -261,7 +262,7 @@ func (s *scene) executeIn(env *cli.Env, args []string) error {
 	policies.AddCommand(policycmd.Simulate(env), changecmd.PolicyGenerate(env), changecmd.PolicyApply(env), changecmd.PolicyPromote(env))
 	policies.AddCommand(changecmd.PolicyGet(env), changecmd.PolicyDelete(env))
 	policycmd.AddFileCommands(policies, env)
-	root.AddCommand(policies, trafficcmd.Review(env))
+	root.AddCommand(policies, trafficcmd.Review(env), alertcmd.Alerts(env))
 	cli.Namespaced(root, "protect")
 	root.SetArgs(append([]string{"--socket", s.socket}, args...))
 	return root.ExecuteContext(s.t.Context())

@@ -186,7 +186,7 @@ func TestTrialCallsAreListedFirstAndInFull(t *testing.T) {
 	}
 
 	out := s.protect("", "", "To allow the 6 calls that services made in a trial")
-	if strings.Count(out, "\npassed  ") != 6 || strings.LastIndex(out, "\npassed  ") > strings.Index(out, "\nblocked  ") {
+	if strings.Count(out, "\npassed  ") != 6 || strings.LastIndex(out, "\npassed  ") > strings.Index(out, "\ndenied   shop/api: 7 calls") {
 		t.Errorf("want six calls that passed before the first denial:\n%s", out)
 	}
 }

@@ -40,14 +40,15 @@ one of these, run "bulkhead allow" with its client, server and port.`,
 			keepServices(&r, selected)
 			if !all {
 				r.Held = slices.DeleteFunc(r.Held, func(e api.HeldEdge) bool { return e.State != "held" })
-				r.Denied = slices.DeleteFunc(r.Denied, func(e api.HeldEdge) bool { return e.Futile })
+				r.Denied = slices.DeleteFunc(r.Denied, func(e api.HeldEdge) bool { return e.Futile || e.Acknowledged })
+				r.Lookups = slices.DeleteFunc(r.Lookups, func(l api.DeniedLookup) bool { return l.Acknowledged })
 			}
 			name := func(e api.HeldEdge) string { return edgeArgs(e.Client, e.Server, e.Protocol, e.Port) }
 			return cli.PrintList(a.Env, r, r.Held, name, func() { a.printReview(r) })
 		},
 	})
 	cmd.Flags().StringVar(&service, "service", "", "only connections from this service")
-	cmd.Flags().BoolVar(&all, "all", false, "include decided connections, and denied ones that would reach no server")
+	cmd.Flags().BoolVar(&all, "all", false, "include decided connections, and denied ones that are acknowledged or would reach no server")
 	a.CompleteServices(cmd, "service")
 	cmd.AddCommand(
 		a.decide("accept", "Include held connections in generated policies"),

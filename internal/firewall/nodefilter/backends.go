@@ -137,6 +137,9 @@ func backendElements(r Egress, client netip.Addr) (out []element) {
 	for _, d := range r.Denied {
 		add(set, d.Backend, d.Service.Protocol, d.Service.Addr)
 	}
+	for _, d := range r.Quarantined {
+		add(deniedBackendSet, d.Backend, d.Service.Protocol, d.Service.Addr)
+	}
 	for _, key := range r.Draining {
 		add(drainingSet, netip.AddrPortFrom(key.Addr, key.Port), key.Protocol, netip.Addr{})
 		if r.Reject {

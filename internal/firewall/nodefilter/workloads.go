@@ -62,6 +62,8 @@ type Egress struct {
 	// Draining are the Service ports that the workload's ruleset allows only for connections that are already open.
 	Draining []identity.VIPKey
 	Reject   bool // new connections to Draining are rejected instead of dropped
+
+	Quarantined []policy.DeniedBackend // like Denied, but dropped even with AlertOnly
 }
 
 type workload struct {

@@ -49,6 +49,7 @@ func Edge(e *flow.Edge) api.Edge {
 	if e.Process != (flow.Process{}) {
 		row.Process = Process(&e.Process)
 	}
+	row.Acknowledged = e.IsAcknowledged()
 	row.AppProtocol = e.Application.Name
 	row.SNI = e.Application.ServerName
 	return row

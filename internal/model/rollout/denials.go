@@ -33,16 +33,18 @@ type Denial struct {
 	Remedies        // any one of them settles it
 	Sweep    string `json:"sweep,omitempty"`  // the ID of the alert about the sweep that it is part of
 	Passed   bool   `json:"passed,omitempty"` // a waiver has let it pass, and it was not blocked
+	Attack   bool   `json:"attack,omitempty"` // it belongs to an attack
 }
 
 // denials returns the open denials of the selected services, first those of trials, then those most likely to be an
 // outage. Futile denials are counted but not listed. They went to closed ports or ended pods, as scans and retries do.
+// Acknowledged ones are neither.
 func (f *Facts) denials(o *Options) (open []Denial, futile int) {
 	for _, e := range slices.Concat(f.Review.Denied, f.Review.Alerted, f.Review.Held) {
-		if !o.Selects(e.Client) && !o.Selects(e.Server) {
+		if !o.Selects(e.Client) && !o.Selects(e.Server) || e.State == StateDenied && e.Acknowledged {
 			continue
 		}
-		d := Denial{HeldEdge: byName(e), Sweep: f.sweepOf(e)}
+		d := Denial{HeldEdge: byName(e), Sweep: f.sweepOf(e), Attack: f.belongsToAttack(e.Edge)}
 		inTrial := d.OfTrial() && !d.fromOutside() && (f.isInTrial(e.Client) || f.isInTrial(e.Server))
 		passesNow := e.State == StateHeld && (f.Team || inTrial) // even if it was denied before the trial
 		d.Passed = e.Waiver != "" && (e.Denied == 0 || passesNow)
@@ -65,7 +67,7 @@ func (f *Facts) denials(o *Options) (open []Denial, futile int) {
 		open = append(open, d)
 	}
 	for _, l := range f.Review.Lookups {
-		if o.Selects(l.Client) {
+		if o.Selects(l.Client) && !l.Acknowledged {
 			open = append(open, f.lookupDenial(l, o))
 		}
 	}
@@ -79,14 +81,14 @@ func (f *Facts) denials(o *Options) (open []Denial, futile int) {
 // lookupDenial converts a denied lookup. The call that would have followed was never made, so only the lookup can be decided.
 func (f *Facts) lookupDenial(l api.DeniedLookup, o *Options) Denial {
 	edge := api.Edge{Client: l.Client, Server: l.Name, Protocol: api.ProtocolLookup}
-	d := Denial{HeldEdge: api.HeldEdge{Edge: edge, State: l.State, Reason: l.Reason}}
+	d := Denial{HeldEdge: api.HeldEdge{Edge: edge, State: l.State, Reason: l.Reason}, Attack: f.belongsToAttack(edge)}
 	if l.Trial {
 		d.Waiver = string(flow.ByTemporaryRule)
 		d.Passed = true
 	}
 
 	lookup := command.Lookup(l.Client, l.Name)
-	d.Remedies = remedies(f.Allow(lookup, o.Out), f.Deny(lookup, o.Out))
+	d.Remedies = f.allowOrDeny(edge, f.Allow(lookup, o.Out), f.Deny(lookup, o.Out))
 	if l.Rule != "" {
 		d.Reason += "; the rule " + l.Rule + " also denies calls to it"
 	}
@@ -122,7 +124,7 @@ func (f *Facts) decisions(e api.HeldEdge, o *Options) Remedies {
 	case missed != "": // the alert says how to find the name
 		return remedies(f.Suggest(advice.Inspect, command.ShowAlert(missed)))
 	}
-	return remedies(allow, deny)
+	return f.allowOrDeny(e.Edge, allow, deny)
 }
 
 // pooledCall returns a connection in review, with all ports that its decision covers.
@@ -148,7 +150,7 @@ func (d Denial) OfTrial() bool { return flow.Waiver(d.Waiver) == flow.ByTemporar
 // KeptByTrial reports whether a user may allow the call unread, together with the others of a trial. A call that passed for
 // another reason, or that came from outside, may be an attack.
 func (d Denial) KeptByTrial() bool {
-	canBeAllowed := d.State == StateHeld && d.Rule == "" && d.Sweep == "" && !d.UnknownPod
+	canBeAllowed := d.State == StateHeld && d.Rule == "" && d.Sweep == "" && !d.Attack && !d.UnknownPod
 	return d.OfTrial() && d.Passed && !d.fromOutside() && canBeAllowed
 }
 

@@ -39,8 +39,9 @@ type Facts struct {
 
 	unprotected []api.Unprotected // on the node that answers
 	warnings    []api.Warning     // of that node
-	sweeps      []alert.Alert
-	dropped     []alert.Alert // the open alerts about denied calls; see [Facts.loadDropped]
+	attacks     []alert.Alert     // see [Facts.loadAttacks]
+	sweeps      []alert.Alert     // those of attacks that are about sweeps
+	dropped     []alert.Alert     // the open alerts about denied calls; see [Facts.loadDropped]
 	engines     []api.OtherEngine
 
 	// These index Policies.
@@ -83,8 +84,10 @@ func Load(ctx context.Context, c Source) (*Facts, error) {
 	learning, err := c.Learning(ctx)
 	if api.HasCode(err, api.Denied) {
 		f.Team = true
-		f.Review, err = c.Review(ctx)
-		return f, err
+		if f.Review, err = c.Review(ctx); err != nil {
+			return f, err
+		}
+		return f, f.loadAttacks(ctx, c)
 	}
 	if err != nil {
 		return nil, err
@@ -95,7 +98,7 @@ func Load(ctx context.Context, c Source) (*Facts, error) {
 	if f.Review, err = c.Review(ctx); err != nil {
 		return nil, err
 	}
-	if err := f.loadSweeps(ctx, c); err != nil {
+	if err := f.loadAttacks(ctx, c); err != nil {
 		return nil, err
 	}
 	if err := f.loadDropped(ctx, c); err != nil {

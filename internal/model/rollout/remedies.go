@@ -85,18 +85,18 @@ func (r *Run) breakRemedies(step *Step, p *api.Preview, e api.Edge) Remedies {
 	case f.Team && hasDenyRule:
 		return Remedies{}
 	case f.Team: // it cannot record a refusal
-		return remedies(allow)
+		return f.allowAsTeam(e, allow)
 	case hasDenyRule: // no command overrides that
 		return remedies(deny)
 	}
-	return remedies(allow, deny)
+	return f.allowOrDeny(e, allow, deny)
 }
 
 // lookupRemedies returns the commands that decide on a lookup that a step would stop.
 func (r *Run) lookupRemedies(step *Step, e api.Edge) Remedies {
 	f, lookup := r.Facts, command.Lookup(e.Client, e.Server)
 	if step.Action == Enforce || step.Action == Close { // only the mode lets it pass
-		return remedies(f.Allow(lookup, r.Opts.Out), f.Deny(lookup, r.Opts.Out))
+		return f.allowOrDeny(e, f.Allow(lookup, r.Opts.Out), f.Deny(lookup, r.Opts.Out))
 	}
 	// A rule that the step removes allows it now.
 	return remedies(f.deciding(advice.Allow, command.Allow(lookup).Out(r.Opts.Out).Flag("--future"), lookup))

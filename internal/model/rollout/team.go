@@ -21,5 +21,5 @@ func (f *Facts) teamDecision(e api.HeldEdge, o *Options) Remedies {
 	if own >= 0 {
 		allow = allow.Out(o.Out)
 	}
-	return remedies(f.deciding(advice.Allow, allow, call))
+	return f.allowAsTeam(e.Edge, f.deciding(advice.Allow, allow, call))
 }

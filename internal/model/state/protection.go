@@ -34,6 +34,9 @@ type Report struct {
 
 	Unchained bool `json:",omitempty"` // new workloads of the node start without rules
 
+	Refuses bool   `json:",omitempty"` // its workloads refuse quarantined peers; those of earlier releases do not
+	Refused uint64 `json:",omitempty"` // the [Ordered.Sum] of those peers; 0 while a workload lacks a change of them
+
 	SkipsOrdered bool   `json:",omitempty"` // it ignores a request in an alert that only records such an order; v0.8.0 does not
 	Missing      string `json:"-"`          // why the node did not answer
 }

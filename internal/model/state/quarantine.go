@@ -76,7 +76,7 @@ func (s *State) confined(view *identity.View, c policy.Connection, dir policy.Di
 	}
 	set := s.QuarantinedPeer(end)
 	if set == nil {
-		return d
+		return s.refusing(c, dir, d)
 	}
 	own := set.EvaluateSide(view, c, dir)
 	awaitsLabels := s.QuarantineOf(end.Workload) == nil

@@ -3,6 +3,7 @@ package state
 import (
 	"cmp"
 	"fmt"
+	"hash/fnv"
 	"slices"
 	"time"
 
@@ -69,6 +70,9 @@ type QuarantineOrder struct {
 	Who   string    `json:"who,omitempty"`
 	Lift  bool      `json:"lift,omitempty"`
 
+	// Service is the NAMESPACE/NAME to which a single workload belonged, because nothing else shows that after its end.
+	Service string `json:"service,omitempty"`
+
 	Alert       string `json:"-"` // whose acknowledgement ends it
 	InNamespace bool   `json:"-"` // it comes from an annotation
 }
@@ -133,6 +137,7 @@ func (t QuarantineTarget) Shown(view *identity.View) string {
 // Row returns the order for the API, without its workloads.
 func (o QuarantineOrder) Row() api.Quarantine {
 	row := api.Quarantine{Kind: o.Kind, Name: o.String(), Source: QuarantineByCommand, Alert: o.Alert, Since: o.Since, Until: o.Until}
+	row.Service = o.Service
 	if o.InNamespace {
 		row.Source = QuarantineByNamespace
 	}
@@ -192,6 +197,17 @@ func (q *Ordered) Sets() map[QuarantineTarget]*policy.Set {
 		return nil
 	}
 	return q.sets
+}
+
+// Sum returns a hash of the targets, which is never 0.
+func (q *Ordered) Sum() uint64 {
+	sum := uint64(1)
+	for target := range q.Sets() {
+		h := fnv.New64a()
+		fmt.Fprint(h, target.Kind, target)
+		sum += h.Sum64() << 1
+	}
+	return sum
 }
 
 // Covers reports whether an order cuts a workload off.

@@ -29,6 +29,7 @@ const (
 	Open       Purpose = "open"       // makes Services stop blocking, and blocks nothing
 	Quarantine Purpose = "quarantine" // blocks the calls of Services, and opens nothing
 	Release    Purpose = "release"    // ends the quarantine of Services, and blocks nothing
+	Detach     Purpose = "detach"     // takes quarantined pods out of their Kubernetes Services, and opens nothing
 	Apply      Purpose = "apply"      // applies or deletes policies, whose effect the result has shown
 
 	Restart Purpose = "restart" // restarts Services, after which all their calls still pass

@@ -22,7 +22,7 @@ const BlockPrefix = "block-"
 // Select returns the alerts with an ID, limited to some of their [alert.Alert.Subjects] if any are given. The ID may be
 // that of one client within an incident.
 func (am *Manager) Select(id string, subjects []string) ([]alert.Alert, error) {
-	list := slices.DeleteFunc(am.alerts.List.List(), func(a alert.Alert) bool { return a.ID != id && a.Details.ClientID != id })
+	list := slices.DeleteFunc(am.alerts.List.List(), func(a alert.Alert) bool { return !hasID(&a, id) })
 	if len(list) == 0 || id == "" { // an empty ID would match every alert without a ClientID
 		return nil, api.Errorf(api.NotFound, "alert %q: not known; list alerts with: bulkhead alerts", id)
 	}
@@ -40,6 +40,12 @@ func (am *Manager) Select(id string, subjects []string) ([]alert.Alert, error) {
 	}
 	return list, nil
 }
+
+// hasID reports whether an ID is that of a listed alert, or of its incident.
+func hasID(a *alert.Alert, id string) bool { return a.ID == id || a.Details.ClientID == id }
+
+// ownID returns the ID of a listed alert, regardless of its incident.
+func ownID(a *alert.Alert) string { return cmp.Or(a.Details.ClientID, a.ID) }
 
 // SelectToAllow is like Select, but without subjects it omits the later steps of a possible scan.
 func (am *Manager) SelectToAllow(id string, subjects []string) ([]alert.Alert, error) {

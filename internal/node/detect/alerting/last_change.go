@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/alert"
+	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/desired"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/advice"
@@ -144,6 +145,11 @@ func (am *Manager) causeOf(c *alert.Case, conn policy.Connection) *lastChange {
 	changes := am.recentChanges()
 	outcome := desired.Outcome(c.Decision, c.ClientMode, c.ServerMode)
 	if outcome == policy.Allow || c.Worked.IsZero() {
+		return nil
+	}
+	// No undo would let the call pass while a quarantine blocks it, even if policy denies it too. The counters may also
+	// report such a call after the quarantine has ended.
+	if c.ClientQuarantined || c.ServerQuarantined || c.Record.Event == flow.Denied && outcome != policy.Deny {
 		return nil
 	}
 	if len(changes) == 0 || changes[0].blocked(c.Decision) {

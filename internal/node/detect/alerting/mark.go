@@ -2,6 +2,7 @@ package alerting
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -10,6 +11,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/change"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/program"
 	"github.com/bulkhead-firewall/bulkhead/policy"
@@ -17,7 +19,7 @@ import (
 
 // MarkAlert acknowledges or mutes an alert, or learns its connections.
 func (am *Manager) MarkAlert(ctx context.Context, m api.AlertMark) (api.AlertMarked, error) {
-	if m.Ack {
+	if m.Ack || m.Preview {
 		am.Reevaluate() // an acknowledgement often follows the change that allowed the alert
 	}
 	selectAlerts := am.Select
@@ -32,8 +34,23 @@ func (am *Manager) MarkAlert(ctx context.Context, m api.AlertMark) (api.AlertMar
 		return api.AlertMarked{}, api.Errorf(api.BadRequest, "message of %d bytes, limit %d", len(m.Message), change.MaxMessage)
 	}
 
-	// Scripts acknowledge all listed alerts, so one that has to stay open is no error.
+	if len(m.Listed) > 0 {
+		if list, err = am.listed(m); err != nil {
+			return api.AlertMarked{}, err
+		}
+	}
 	out := api.AlertMarked{Alerts: len(list)}
+	releases := am.Releases(m)
+	if m.Preview {
+		out.Releases = ifAny(releases)
+		return out, nil
+	}
+
+	// Scripts acknowledge all listed alerts, so one that has to stay open is no error.
+	if held := am.heldBy(list...); len(m.Listed) > 0 && len(held) > 0 {
+		m.Ack = false
+		out.StaysOpen = fmt.Sprintf("that would end the quarantine of %s; to do so: %s", am.NamesOf(held), command.AckAlert(m.ID))
+	}
 	if m.Ack && am.desired.Snapshot().Emergency() && slices.ContainsFunc(list, isOpenEmergency) {
 		m.Ack = false
 		out.StaysOpen = "the emergency switch is on; mute the alert for a while, or lift the switch: " + command.Lift().String()
@@ -48,12 +65,56 @@ func (am *Manager) MarkAlert(ctx context.Context, m api.AlertMark) (api.AlertMar
 	m.Ack = m.Ack && am.coversAll(m) // an alert stays open while it has other subjects
 	m.Ack = m.Ack && !(m.Learn && am.stillDenied(list))
 	if m.Ack {
-		am.alerts.List.Ack(m.ID)
-		am.endQuarantinesOf(ctx, list)
+		am.acknowledge(ctx, m, list)
+		out.Releases = ifAny(releases)
 	}
 	am.delivery.Refresh()
 	am.audit.Record(ctx, "mark alert", api.AuditChange{Name: "alert " + m.ID, After: markText(m, out)})
 	return out, nil
+}
+
+func ifAny(list []api.QuarantinedWorkload) *[]api.QuarantinedWorkload {
+	if len(list) == 0 {
+		return nil
+	}
+	return &list
+}
+
+// listed returns the alerts that a mark names in its field Listed.
+func (am *Manager) listed(m api.AlertMark) (out []alert.Alert, _ error) {
+	if !m.Ack || m.Learn || m.Mute != nil || len(m.Servers) > 0 {
+		return nil, api.Errorf(api.BadRequest, "alert %s: listed alerts can only be acknowledged as a whole", m.ID)
+	}
+	byKind := map[string][]alert.Alert{}
+	for _, l := range m.Listed {
+		if _, read := byKind[l.Kind]; !read {
+			byKind[l.Kind] = am.alerts.List.ListOfKind(alert.Kind(l.Kind), nil)
+		}
+		for _, a := range byKind[l.Kind] {
+			if hasID(&a, m.ID) && a.First.Equal(l.First) {
+				out = append(out, a)
+			}
+		}
+	}
+	if len(out) == 0 {
+		return nil, api.Errorf(api.Conflict, "alert %s has changed since it was listed; run the command again", m.ID)
+	}
+	return out, nil
+}
+
+// acknowledge closes the alerts of a mark, and ends their quarantines.
+func (am *Manager) acknowledge(ctx context.Context, m api.AlertMark, list []alert.Alert) {
+	if isDecision := m.Learn || len(m.Servers) > 0; !isDecision { // a decision is recorded in the edges already
+		am.acknowledgeCalls(ctx, list)
+	}
+	if len(m.Listed) > 0 {
+		for i := range list {
+			am.alerts.List.AckListed(&list[i])
+		}
+		return
+	}
+	am.alerts.List.Ack(m.ID)
+	am.desired.EndAlertQuarantines(ctx, func(o state.QuarantineOrder) bool { return endsWith(o, m.ID, list) })
 }
 
 func isOpenEmergency(a alert.Alert) bool {
@@ -63,8 +124,12 @@ func isOpenEmergency(a alert.Alert) bool {
 // OfKind returns the retained alerts of all nodes that have a kind.
 func (am *Manager) OfKind(kind alert.Kind) []alert.Alert { return am.alertsOf(string(kind), 0) }
 
-// Close acknowledges an alert whose cause has ended, and notifies the sinks that follow such changes.
+// Close acknowledges an alert whose cause has ended, and notifies the sinks that follow such changes. An alert
+// with a quarantine stays open.
 func (am *Manager) Close(id string) {
+	if list, _ := am.Select(id, nil); len(am.heldBy(list...)) > 0 {
+		return
+	}
 	am.alerts.List.Ack(id)
 	am.delivery.Refresh()
 }
@@ -166,7 +231,8 @@ func (am *Manager) acceptable(learned *flow.Edge, e alert.Edge) bool {
 	return true
 }
 
-// AckDecided acknowledges the learning alerts of a client after all of its held edges have been decided.
+// AckDecided acknowledges the learning alerts of a client after all of its held edges have been decided. An alert with a
+// quarantine stays open.
 func (am *Manager) AckDecided(client string) {
 	known := am.observer.AllEdges().Edges()
 	for i := range known {
@@ -175,7 +241,7 @@ func (am *Manager) AckDecided(client string) {
 		}
 	}
 	for _, a := range am.alerts.List.List() {
-		if a.Kind == alert.NewEdge && a.Client.Service == client && a.Details.Acked.IsZero() {
+		if a.Kind == alert.NewEdge && a.Client.Service == client && a.Details.Acked.IsZero() && len(am.heldBy(a)) == 0 {
 			am.alerts.List.AckIf(a.ID, func(a *alert.Alert) bool { return a.Kind == alert.NewEdge && allDecided(known, a) })
 		}
 	}

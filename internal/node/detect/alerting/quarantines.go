@@ -22,7 +22,7 @@ func (am *Manager) ClientAlerts(id string) ([]alert.Alert, error) {
 	if err != nil {
 		return nil, err
 	}
-	own := slices.IndexFunc(list, func(a alert.Alert) bool { return cmp.Or(a.Details.ClientID, a.ID) == id })
+	own := slices.IndexFunc(list, func(a alert.Alert) bool { return ownID(&a) == id })
 	client := list[max(own, 0)].Client.Service
 	list = slices.DeleteFunc(list, func(a alert.Alert) bool { return a.Client.Service != client })
 	for i := range list {
@@ -36,13 +36,6 @@ func (am *Manager) ClientAlerts(id string) ([]alert.Alert, error) {
 // NoteQuarantine records the result of a user's quarantine in its alert.
 func (am *Manager) NoteQuarantine(a *alert.Alert, text string) { am.recordResponse(a.ID, a.Kind, text) }
 
-// endQuarantinesOf lifts the quarantines that users have set for some alerts.
-func (am *Manager) endQuarantinesOf(ctx context.Context, list []alert.Alert) {
-	am.desired.EndAlertQuarantines(ctx, func(o state.QuarantineOrder) bool {
-		return slices.ContainsFunc(list, func(a alert.Alert) bool { return a.ID == o.Alert || a.Details.ClientID == o.Alert })
-	})
-}
-
 // endAcknowledgedQuarantines follows the acknowledgements that did not lift their quarantines themselves, such as those
 // on a node of an earlier release.
 func (am *Manager) endAcknowledgedQuarantines(ctx context.Context) {
@@ -51,8 +44,8 @@ func (am *Manager) endAcknowledgedQuarantines(ctx context.Context) {
 	}
 	list := am.alerts.List.List()
 	am.desired.EndAlertQuarantines(ctx, func(o state.QuarantineOrder) bool {
-		r := activeResponse{Alert: o.Alert, Began: o.Since.Add(time.Millisecond)} // Since is rounded down
-		return slices.ContainsFunc(list, r.acknowledgedIn)
+		began := o.Since.Add(time.Millisecond) // Since is rounded down
+		return slices.ContainsFunc(list, func(a alert.Alert) bool { return ownID(&a) == o.Alert && a.Details.Acked.After(began) })
 	})
 }
 

@@ -41,6 +41,10 @@ func (am *Manager) Reevaluate() {
 	}
 	before := previous.restoredIn(after)
 	am.alerts.List.Reconsider(func(a *alert.Alert, e alert.Edge) bool {
+		before, after := before, after
+		if !e.Quarantined { // a quarantine does not bring back a denial that a change of policy has ended
+			before, after = before.WithoutQuarantines(), after.WithoutQuarantines()
+		}
 		conn, known := representative(after, a, e)
 		if !known || after.Outcome(conn) <= e.Verdict { // a greater verdict is more permissive
 			return false

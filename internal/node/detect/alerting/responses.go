@@ -45,6 +45,7 @@ type activeResponse struct {
 	Do       string       `json:"do"`
 	Service  string       `json:"service"`
 	Workload string       `json:"workload,omitempty"` // its container's ID
+	Name     string       `json:"name,omitempty"`     // its namespace/name, while it is in quarantine
 	Began    time.Time    `json:"began"`
 	Until    time.Time    `json:"until"`
 	Was      *policy.Mode `json:"was,omitempty"` // see [Manager.lowerMode]
@@ -70,8 +71,7 @@ func (r *activeResponse) expired(now time.Time) bool {
 
 // acknowledgedIn reports whether a is the alert of the response, and was acknowledged after the response began.
 func (r *activeResponse) acknowledgedIn(a alert.Alert) bool {
-	same := a.ID == r.Alert || a.Details.ClientID == r.Alert // the alert may have become part of an incident
-	return same && a.Details.Acked.After(r.Began)
+	return hasID(&a, r.Alert) && a.Details.Acked.After(r.Began) // the alert may have become part of an incident
 }
 
 // RunResponses starts and ends automatic responses until ctx ends.
@@ -119,7 +119,7 @@ func (am *Manager) endResponses(ctx context.Context, list []alert.Alert) {
 		}
 		am.responses.seen[r.key()] = now
 		am.responses.seen[r.target()] = now
-		am.recordResponse(r.Alert, r.Kind, text)
+		am.record(r.Alert, r.Kind, alert.Response{Text: text, Workload: r.Name})
 		am.responses.active = slices.DeleteFunc(am.responses.active, func(x activeResponse) bool { return x.key() == r.key() })
 	}
 }
@@ -206,7 +206,11 @@ func (am *Manager) beginResponse(ctx context.Context, rule *config.Response, r a
 		am.responses.active = append(am.responses.active, r)
 		text += fmt.Sprintf(" until %s; %s ends it", r.Until.Local().Format("Jan _2 15:04:05"), command.AckAlert(r.Alert))
 	}
-	am.recordResponse(r.Alert, r.Kind, text)
+	response := alert.Response{Text: text}
+	if r.Name != "" {
+		response.Workload, response.Until = r.Name, r.Until
+	}
+	am.record(r.Alert, r.Kind, response)
 }
 
 // repeats reports whether a response is active, was previewed already, or has ended since its alert last occurred.
@@ -222,8 +226,13 @@ func (rs *responses) repeats(r *activeResponse, a *alert.Alert, preview bool) bo
 }
 
 func (am *Manager) recordResponse(id string, kind alert.Kind, text string) {
-	am.log.Info("response", "alert", id, "what", text)
-	am.alerts.List.Respond(id, kind, alert.Response{Time: am.now(), Text: text})
+	am.record(id, kind, alert.Response{Text: text})
+}
+
+func (am *Manager) record(id string, kind alert.Kind, r alert.Response) {
+	am.log.Info("response", "alert", id, "what", r.Text)
+	r.Time = am.now()
+	am.alerts.List.Respond(id, kind, r)
 }
 
 // quarantineWorkload puts a workload in quarantine.
@@ -236,6 +245,7 @@ func (am *Manager) quarantineWorkload(ctx context.Context, r *activeResponse, w 
 	if err != nil {
 		return "", false, err
 	}
+	r.Name = w.String()
 	am.setQuarantine(store.DaemonAuthor, w.ID(), set)
 	if problem := am.awaitQuarantine(ctx, w); problem != "" {
 		return fmt.Sprintf("the quarantine of %s is incomplete (%s), and is set", name, problem), true, nil

@@ -125,7 +125,7 @@ func (dp *Manager) affectedWorkloads(since uint64) []*workload {
 			out = append(out, w)
 		case w.hasOtherMode(state.ModeOf(resolve.PodPeer(me))), w.hasOtherDNS(view, me), w.hasOtherClients(state, view, me):
 			out = append(out, w)
-		case w.deniedPeers.anyTaken(dp.index, now), w.countedPeers.anyReplaced(view, now), w.held.Holding():
+		case w.deniedPeers.anyTaken(dp.index, now), w.countedPeers.anyReplaced(view, now), w.held.Holding(), w.hasOtherRefusals(state, view):
 			out = append(out, w)
 		case touched.Includes(me):
 			if !w.hasApplied(view) { // a reconcile for an earlier change often includes this one

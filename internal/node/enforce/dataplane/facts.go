@@ -28,6 +28,7 @@ type facts struct {
 	mode        policy.Mode
 	groups      policy.Placement
 	sides       policy.Sides // of groups.Set, with the deny actions
+	refusals    *state.Refusals
 	grant       policy.Grant
 	lookups     state.Lookups
 	node        state.NodeState
@@ -92,6 +93,8 @@ func (w *workload) gatherFacts(g *nsHandle) (*facts, error) {
 	f.groups = w.dp.placeGroups(f, f.me)
 	sides := w.sides(g, f.policies, f.groups.Set, f.view, f.me)
 	sides = w.withHeldDenials(f, f.state.At(f.view).Confine(f.me, sides))
+	f.refusals = w.dp.refusals.of(f.state, f.view)
+	sides.Egress, sides.Ingress = f.refusing(policy.Egress, sides.Egress), f.refusing(policy.Ingress, sides.Ingress)
 	f.sides = desired.WithDenyActions(w.dp.cfg.OnDeny, sides)
 	f.dns = w.takeDNSInputs(f.view, f.me)
 	f.lookups = f.state.At(f.view).LookupsOf(f.me)

@@ -59,6 +59,7 @@ type Manager struct {
 	protector sources.Protector
 	shared    sources.Identities
 	held      heldDenials
+	refusals  refusals
 
 	// The kernel; set by Open.
 	lost         bool // the store lost its policies; existing rules stay as the kernel has them

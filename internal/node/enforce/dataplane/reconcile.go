@@ -47,6 +47,7 @@ func (w *workload) reconcile(ctx context.Context, g *nsHandle, cause string) err
 	if err := w.apply(ctx, g, spec, f.quarantined, cause); err != nil {
 		return err
 	}
+	w.noteRefusals(f)
 	if err := w.dropClients(ctx, g); err != nil {
 		return err
 	}
@@ -75,7 +76,8 @@ func (w *workload) prepareNode(g *nsHandle, f *facts, limits constraints, spec *
 		}
 	}
 	if !limits.defersEgress(*spec) {
-		spec.Sides.Egress = g.backends.Prepare(f.groups.Set, f.view, *spec)
+		egress := g.backends.Prepare(f.groups.Set, f.view, *spec, f.refusals.Backends())
+		spec.Sides.Egress = f.refusing(policy.Egress, egress) // with draining ports, it was compiled again
 	}
 	return nil
 }

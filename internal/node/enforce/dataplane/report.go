@@ -20,10 +20,14 @@ func (dp *Manager) ActiveRules() state.Report {
 	defer dp.desired.FlushQuarantines() // a quarantine that this node has confirmed must outlast a crash
 	now := dp.desired.Snapshot()
 	digest := state.Digest{}
+	out.Refuses, out.Refused = true, now.Ordered.Sum()
 	for _, w := range dp.all() {
 		indexed := now.View.Workload(w.id)
 		if indexed == nil {
 			continue
+		}
+		if w.hasOtherRefusals(now, now.View) {
+			out.Refused = 0
 		}
 		active := w.Active()
 		rules := state.Rules{Mode: active.Spec.Mode}

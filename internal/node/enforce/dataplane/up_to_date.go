@@ -99,7 +99,7 @@ func (c comparison) sameState(w *workload, in *inputs) bool {
 	if in.node == state.NodeTried || c.state.At(c.view).NodeStateOf(me) != in.node { // SameFor ignores shadows
 		return false
 	}
-	if w.hasOtherDNS(c.view, me) || w.hasOtherClients(c.state, c.view, me) {
+	if w.hasOtherDNS(c.view, me) || w.hasOtherClients(c.state, c.view, me) || w.hasOtherRefusals(c.state, c.view) {
 		return false
 	}
 	return c.dp.protector.For(c.view, c.state, me, in.expectsForeign).Equal(in.protected)

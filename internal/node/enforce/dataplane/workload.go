@@ -20,6 +20,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/firewall/nodefilter"
 	"github.com/bulkhead-firewall/bulkhead/internal/firewall/ruleset"
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/netns"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/dataplane/backends"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/dataplane/handover"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/dataplane/logguard"
@@ -75,6 +76,7 @@ type workload struct {
 	dns       atomic.Pointer[dnsInputs] // of the latest reconcile
 	clients   backends.DeniedClients
 	denied    atomic.Pointer[[]ruleset.Access] // the denied clients of the latest reconcile
+	refused   atomic.Pointer[state.Refusals]   // of the active rules
 	basis     atomic.Pointer[basis]            // nil until the first compilation
 	denials   atomic.Pointer[sharedDenials]    // nil before the first reconcile
 	copies    atomic.Int64                     // CIDRs of large groups in the active rules

@@ -29,14 +29,15 @@ type quarantineRecord struct {
 	order state.QuarantineOrder
 }
 
-// quarantineValue is the document of an order with its author, whom a signature does not cover.
+// quarantineValue is the document of an order with its author and its service, which a signature does not cover.
 type quarantineValue struct {
 	Document string `json:"document"`
 	Who      string `json:"who"`
+	Service  string `json:"service,omitempty"`
 }
 
-func encodeQuarantine(document []byte, who string) []byte {
-	value, _ := json.Marshal(quarantineValue{string(document), who}) // it has only strings
+func encodeQuarantine(document []byte, o state.QuarantineOrder) []byte {
+	value, _ := json.Marshal(quarantineValue{string(document), o.Who, o.Service}) // it has only strings
 	return value
 }
 
@@ -57,7 +58,7 @@ func readQuarantine(rec gossip.Record) (quarantineRecord, *sign.Document, error)
 	if err != nil {
 		return quarantineRecord{}, nil, fmt.Errorf("quarantine %s: %w", rec.Key, err)
 	}
-	o.Since, o.Who = rec.Time.Time(), value.Who
+	o.Since, o.Who, o.Service = rec.Time.Time(), value.Who, value.Service
 	return quarantineRecord{rec, o}, d, nil
 }
 
@@ -75,7 +76,7 @@ func (s signing) checkQuarantine(rec gossip.Record) (rank uint64, err error) {
 func (r quarantineRecord) lifted(who string) quarantineRecord {
 	r.order.Lift, r.order.Until, r.order.Who = true, time.Time{}, who
 	r.Time++
-	r.Value = encodeQuarantine(r.order.Document().Text(), who)
+	r.Value = encodeQuarantine(r.order.Document().Text(), r.order)
 	return r
 }
 
@@ -85,7 +86,7 @@ func (st *State) draftQuarantineLocked(o state.QuarantineOrder, signed []byte) (
 	if signed == nil {
 		document = o.Document().Text()
 	}
-	rec := gossip.Record{Class: ClassQuarantine, Key: o.Key(), Node: st.cfg.Node, Value: encodeQuarantine(document, o.Who)}
+	rec := gossip.Record{Class: ClassQuarantine, Key: o.Key(), Node: st.cfg.Node, Value: encodeQuarantine(document, o)}
 
 	var err error
 	after := st.quarantines.commands[rec.Key].Time

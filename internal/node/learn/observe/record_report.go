@@ -7,6 +7,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/directory"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -39,7 +40,7 @@ func (ob *Observer) report(e *Event, findings Findings) {
 // observation describes an event for rule counters and shadows. They are about policies, so a quarantine is ignored.
 func (e *Event) observation() Observation {
 	decision := e.Decision
-	if e.State.SetOf(e.id) != e.State.Policies.Set {
+	if e.State.SetOf(e.id) != e.State.Policies.Set || decision.Side(e.Record.Direction).Rule == state.RefusalRule {
 		decision = evaluate(e.State.WithoutQuarantines(), &e.Call)
 	}
 	return Observation{
@@ -73,7 +74,7 @@ func (e *Event) Case() alert.Case {
 	c.Record.Event = e.Kind
 	if opens(e.Kind) {
 		c.Decision = e.Decision
-		c.ClientQuarantined = e.isQuarantined(e.Client)
+		c.ClientQuarantined = e.isQuarantined(e.Client) || e.Decision.Egress.Rule == state.RefusalRule
 		c.ServerQuarantined = e.isQuarantined(e.Server) && e.Client.Kind != identity.Node // policy decides about the node
 	}
 	if i := slices.Index(e.names, e.Sighting.Key.Server.Name); i > 0 { // an alert shows the first name

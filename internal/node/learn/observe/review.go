@@ -123,6 +123,7 @@ func (ob *Observer) updateHolds() (newlyHeld []flow.Edge, probes []flow.Probe) {
 			delete(holds, e.Key) // adding a rule for an edge that policy denied counts as accepting it
 		}
 		ob.holdUndone(holds, view, e)
+		ob.followAcknowledgement(e)
 	}
 	newlyHeld = ob.SetHolds(edges, holds)
 	masked := make(map[flow.Key]string, len(holds))

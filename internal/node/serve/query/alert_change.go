@@ -22,6 +22,7 @@ func (q *Service) AlertChange(ctx context.Context, r api.AlertChangeRequest) (ap
 	source := q.patchSource()
 	source.Edges = q.Observer.Evidence(ctx).WithDeclared()
 	source.AnySource = true
+	expected := q.assumeReleases(&source, &request)
 	b, err := patch.New(source, &request)
 	if err != nil {
 		return api.AlertChange{}, err
@@ -34,7 +35,7 @@ func (q *Service) AlertChange(ctx context.Context, r api.AlertChangeRequest) (ap
 	if err := q.patchAlert(b, &request, func(calls ...permit.Call) bool { return b.Write(intent, calls...) }); err != nil {
 		return api.AlertChange{}, err
 	}
-	p, err := b.Finish()
+	p, err := q.finishPatch(b, &request, expected)
 	if err != nil {
 		return api.AlertChange{}, err
 	}
@@ -46,6 +47,9 @@ func (q *Service) AlertChange(ctx context.Context, r api.AlertChangeRequest) (ap
 		Reasons:   patch.Rules(p.Effect, p.Calls...),
 		Effect:    &p.Effect,
 		Decisions: change.DecisionsOf(&request, &p),
+	}
+	if out.Releases = p.Releases; len(out.Releases) > 0 {
+		out.Notes = append(out.Notes, "this ends the quarantine of "+q.Alerting.NamesOf(out.Releases))
 	}
 	for _, e := range p.Edits {
 		if err := addEdit(&out, source.State.Policies, e); err != nil {

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/bulkhead-firewall/bulkhead/alert"
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
@@ -205,6 +206,7 @@ func (q *Service) deniedLookups(ctx context.Context) (out []api.DeniedLookup, _ 
 
 	// A job that failed for a denied lookup no longer runs.
 	seen := map[identity.Service]bool{}
+	alerts := q.Alerting.OfKind(alert.DeniedLookup)
 	for _, w := range slices.Concat(current.View.Workloads, current.View.Past(q.Now())) {
 		if rules := current.LookupsOf(w); rules.Active.Restricted() && !seen[w.Service] {
 			seen[w.Service] = true
@@ -213,12 +215,28 @@ func (q *Service) deniedLookups(ctx context.Context) (out []api.DeniedLookup, _ 
 			})
 			for _, l := range apirow.DeniedLookups(w.Service, names, rules.Active, rules.Enforced()) {
 				l.Rule = current.RuleAfterLookup(w, l.Name)
+				l.Acknowledged = isAcknowledged(l, alerts)
 				out = append(out, l)
 			}
 		}
 	}
 	slices.SortStableFunc(out, func(a, b api.DeniedLookup) int { return strings.Compare(a.Client, b.Client) })
 	return out, err
+}
+
+// isAcknowledged reports whether a lookup is blocked, and has not occurred since its alerts were acknowledged.
+func isAcknowledged(l api.DeniedLookup, alerts []alert.Alert) (found bool) {
+	for _, a := range alerts {
+		ofDomain := a.Server.Name == "" && strings.HasPrefix(l.Name, "*")
+		if a.Client.Service != l.Client || a.Server.Name != l.Name && !ofDomain {
+			continue
+		}
+		if a.Last.After(a.Details.Acked) {
+			return false
+		}
+		found = l.State == "denied"
+	}
+	return found
 }
 
 // markLookups marks the services of a graph whose lookups are restricted.

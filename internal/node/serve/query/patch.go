@@ -37,6 +37,7 @@ func (q *Service) Patch(ctx context.Context, r api.PatchRequest) (api.Patch, err
 		return q.resolutions(ctx, source.State.View, client, pattern)
 	}
 	source.HostsEntry = q.hostsEntry(ctx)
+	expected := q.assumeReleases(&source, &r)
 	b, err := patch.New(source, &r)
 	if err != nil {
 		return api.Patch{}, err
@@ -66,7 +67,7 @@ func (q *Service) Patch(ctx context.Context, r api.PatchRequest) (api.Patch, err
 	if !r.Deny && q.Config.Kubernetes != nil {
 		q.checkOtherEngines(ctx, b, source.State)
 	}
-	return b.Finish()
+	return q.finishPatch(b, &r, expected)
 }
 
 // checkOtherEngines reports the calls that stay denied because another engine enforces the NetworkPolicies too.

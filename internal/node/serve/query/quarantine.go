@@ -40,7 +40,7 @@ func (q *Service) Quarantine(ctx context.Context, r api.QuarantineRequest) (out 
 		if r.Signed != "" {
 			signed = []byte(r.Signed)
 		} else if out.Lifted {
-			writes = q.withIncludedLifts(orders, workloads)
+			writes = q.withIncludedLifts(orders, workloads, out.Ended)
 		}
 		if out.Warnings, err = q.Desired.OrderQuarantines(ctx, writes, signed); err != nil {
 			return out, err
@@ -48,9 +48,7 @@ func (q *Service) Quarantine(ctx context.Context, r api.QuarantineRequest) (out 
 	}
 
 	out.Workloads = q.awaitQuarantine(ctx, orders, cause)
-	if len(r.Services) > 0 && !out.Lifted {
-		out.Warnings = append(out.Warnings, q.unreachedNodes(ctx)...)
-	}
+	out.Warnings = append(out.Warnings, q.awaitPeers(ctx, &out, len(r.Services) > 0)...)
 	if cause != nil && !out.Lifted {
 		for _, w := range out.Workloads {
 			q.Alerting.NoteQuarantine(cause, q.describeQuarantined(w))
@@ -61,7 +59,7 @@ func (q *Service) Quarantine(ctx context.Context, r api.QuarantineRequest) (out 
 
 // MarkAlert is like [alerting.Manager.MarkAlert], but first sets the quarantine that the mark asks for.
 func (q *Service) MarkAlert(ctx context.Context, m api.AlertMark) (api.AlertMarked, error) {
-	if m.Quarantine == "" {
+	if m.Quarantine == "" || m.Preview {
 		return q.Alerting.MarkAlert(ctx, m)
 	}
 	if d, err := time.ParseDuration(m.Quarantine); err != nil || d <= 0 || d > config.MaxResponse {
@@ -95,6 +93,7 @@ func (q *Service) quarantineOrders(view *identity.View, r api.QuarantineRequest)
 		return nil, nil, api.Errorf(api.BadRequest, "quarantine: want only one of names, an alert and a signed document")
 	case r.Signed != "":
 		o, err := signedQuarantine(r.Signed, q.Now())
+		o.Service = serviceOf(view, o)
 		return []state.QuarantineOrder{o}, nil, err
 	case r.Alert != "":
 		if r.Workloads, cause, err = q.workloadsOfAlert(view, r.Alert, r.Lift); err != nil {
@@ -104,9 +103,29 @@ func (q *Service) quarantineOrders(view *identity.View, r api.QuarantineRequest)
 
 	orders, err = state.QuarantineOrdersOf(r, q.Now())
 	for i := 0; i < len(orders) && err == nil && !r.Lift; i++ {
+		orders[i].Service = serviceOf(view, orders[i])
 		err = q.checkTarget(view, orders[i])
 	}
 	return orders, cause, err
+}
+
+// serviceOf returns the service of an order for a single workload, or "".
+func serviceOf(view *identity.View, o state.QuarantineOrder) string {
+	if w := view.Find(o.Namespace, o.Name); o.Service == "" && w != nil && o.Kind == api.QuarantineOfWorkload {
+		return w.Service.String()
+	}
+	return o.Service
+}
+
+// endedWorkloads returns the quarantined workloads of some services that no longer run.
+func endedWorkloads(s *state.State, services map[identity.Service]bool) (names []string) {
+	for _, o := range s.Ordered.List() {
+		service, _ := identity.ParseService(serviceOf(s.View, o)) // after an error, no service has that name
+		if services[service] && len(covered(s.View, []state.QuarantineOrder{o})) == 0 {
+			names = append(names, o.String())
+		}
+	}
+	return ordered.Union(names)
 }
 
 func signedQuarantine(text string, now time.Time) (o state.QuarantineOrder, err error) {
@@ -171,13 +190,18 @@ func (q *Service) checkTarget(view *identity.View, o state.QuarantineOrder) erro
 
 // withIncludedLifts adds the lifts of the other orders for the same targets, and for single workloads among them. The lift
 // of an alert leaves the quarantines that were set by name.
-func (q *Service) withIncludedLifts(lifts []state.QuarantineOrder, workloads []*identity.Workload) []state.QuarantineOrder {
+func (q *Service) withIncludedLifts(lifts []state.QuarantineOrder, workloads []*identity.Workload, ended []string) []state.QuarantineOrder {
 	targets, keys := map[state.QuarantineTarget]bool{}, map[string]bool{}
 	for _, o := range lifts {
 		targets[o.QuarantineTarget], keys[o.Key()] = true, true
 	}
 	for _, w := range workloads {
 		targets[state.WorkloadTarget(w)] = true
+	}
+
+	for _, name := range ended {
+		target, _ := state.ParseQuarantineTarget(api.QuarantineOfWorkload, name) // it is the name of an order
+		targets[target] = true
 	}
 
 	out := slices.Clone(lifts)
@@ -200,6 +224,10 @@ func (q *Service) previewQuarantine(view *identity.View, orders []state.Quaranti
 			services[identity.Service{Namespace: o.Namespace, Name: o.Name}] = true
 		}
 	}
+	s := q.Desired.Snapshot().At(view)
+	if out.Lifted {
+		out.Ended = endedWorkloads(s, services)
+	}
 	for _, w := range workloads {
 		out.Workloads = append(out.Workloads, quarantinedRow(view, w, ""))
 		services[w.Service] = true
@@ -208,7 +236,6 @@ func (q *Service) previewQuarantine(view *identity.View, orders []state.Quaranti
 		return out
 	}
 
-	s := q.Desired.Snapshot()
 	for service := range services {
 		for _, w := range view.In(service.Namespace) {
 			if w.Service == service && state.Runs(w) && !slices.Contains(workloads, w) && s.QuarantineOf(w) == nil {
@@ -216,12 +243,14 @@ func (q *Service) previewQuarantine(view *identity.View, orders []state.Quaranti
 			}
 		}
 	}
-	for _, e := range q.Observer.AllEdges().Edges() {
-		if e.Server.Kind == identity.Pod && services[e.Server.Service] && e.Client.Kind != identity.Node && e.Passed() > 0 && !isBlocked(s.At(view), &e) {
-			out.Clients = append(out.Clients, e.Client.String())
-		}
+	calls := slices.DeleteFunc(q.Observer.AllEdges().Edges(), func(e flow.Edge) bool {
+		return e.Server.Kind != identity.Pod || !services[e.Server.Service] || e.Client.Kind == identity.Node || e.Passed() == 0 || isBlocked(s, &e)
+	})
+	for _, e := range calls {
+		out.Clients = append(out.Clients, e.Client.String())
 	}
 	out.Clients = ordered.Union(out.Clients)
+	out.Fronts = q.frontsOf(s, orders, calls)
 	return out
 }
 

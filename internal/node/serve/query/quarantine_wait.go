@@ -9,7 +9,6 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/alert"
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/identity"
-	"github.com/bulkhead-firewall/bulkhead/internal/model/apirow"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/routine"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
@@ -126,19 +125,4 @@ func whyNotReleased(t *state.Table, w *identity.Workload, lifts []state.Quaranti
 		return fmt.Sprintf("on its node %s, %s", state.NodeOf(t.State.View, w), rules.Quarantine), ignoresOrders(t, w)
 	}
 	return "", true
-}
-
-// unreachedNodes returns a warning that names the nodes on which a new replica would start outside its quarantine.
-func (q *Service) unreachedNodes(ctx context.Context) []string {
-	var names []string
-	for node, report := range q.Protection.Reports(ctx, func(string) bool { return true }) {
-		if !report.Orders {
-			names = append(names, node)
-		}
-	}
-	if len(names) == 0 {
-		return nil
-	}
-	slices.Sort(names)
-	return []string{"new replicas may not be cut off on nodes that do not answer or run an earlier release: " + apirow.FirstNames(names)}
 }

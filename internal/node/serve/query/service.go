@@ -14,6 +14,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/attach"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/dataplane"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/desired"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/hostnet"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/protection"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/features/historystore"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/features/shadow"
@@ -42,6 +43,7 @@ type Options struct {
 	Desired    *desired.State
 	Dataplane  *dataplane.Manager
 	Attach     *attach.Handler
+	Host       *hostnet.Monitor
 	Observer   *observe.Observer
 	History    *record.Recorder
 	Lives      *lives.Tracker

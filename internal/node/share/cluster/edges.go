@@ -70,6 +70,8 @@ type edgeTraits struct {
 	clients, servers, vips, times int
 	addrs                         int
 	inContainer, podAddr          bool
+	acknowledged                  int64
+	recurred                      bool // since the acknowledgement
 }
 
 // outcomes tell which kinds of connections one end of an edge has seen.
@@ -100,6 +102,9 @@ func sharedOf(e *flow.Edge) sharedEdge {
 		vips:        len(e.VIPs.Items),
 		times:       len(e.Times),
 		addrs:       len(e.Addrs.Items),
+	}
+	if !e.Acknowledged.IsZero() {
+		traits.acknowledged, traits.recurred = e.Acknowledged.UnixNano(), e.Last.After(e.Acknowledged)
 	}
 	return sharedEdge{traits: traits, count: e.Count() + e.WouldDeny() + e.Denied(), activity: e.Activity, last: e.Last}
 }

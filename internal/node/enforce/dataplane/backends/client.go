@@ -49,8 +49,9 @@ func (n *Node) Client(id string, started bool, names func(netip.Addr) []string) 
 }
 
 // Prepare adds the filter rules that spec needs, and returns the egress side to apply. That side also allows the
-// draining ports: those that policy no longer allows, but that have open connections to allowed backends.
-func (c *Client) Prepare(set *policy.Set, view *identity.View, spec firewall.Spec) policy.Side {
+// draining ports: those that policy no longer allows, but that have open connections to allowed backends. Connections
+// to the quarantined backends are dropped in every mode.
+func (c *Client) Prepare(set *policy.Set, view *identity.View, spec firewall.Spec, quarantined []policy.DeniedBackend) policy.Side {
 	e := evaluator{set: set, view: view, client: view.Workload(c.id), names: c.names}
 	egress := spec.Sides.Egress
 	if spec.Mode != policy.Learn {
@@ -76,6 +77,9 @@ func (c *Client) Prepare(set *policy.Set, view *identity.View, spec firewall.Spe
 	}
 	if spec.Mode != policy.Learn {
 		rules.Denied = egress.DeniedBackends
+	}
+	if e.client != nil && !e.client.BypassesNode {
+		rules.Quarantined = quarantined
 	}
 	if enforcing {
 		rules.Draining = slices.DeleteFunc(slices.Clone(c.wanted.Draining), e.allowsPort)
@@ -110,7 +114,7 @@ func (c *Client) want(rules nodefilter.Egress) {
 }
 
 func sameEgress(a, b nodefilter.Egress) bool {
-	if a.AlertOnly != b.AlertOnly || a.Reject != b.Reject {
+	if a.AlertOnly != b.AlertOnly || a.Reject != b.Reject || !slices.Equal(a.Quarantined, b.Quarantined) {
 		return false
 	}
 	return slices.Equal(a.Clients, b.Clients) && slices.Equal(a.Denied, b.Denied) && slices.Equal(a.Draining, b.Draining)
