@@ -18,6 +18,8 @@ const (
 	// checksPerTimeout is the number of liveness checks within the watchdog's timeout. Any one of them suffices, so a
 	// daemon may stall for nearly all of that time.
 	checksPerTimeout = 10
+	// maxStart limits a start. A part of it can hang while the check passes, and the unit holds back Docker until it ends.
+	maxStart = 15 * time.Minute
 	// firedFile is created in the unit's runtime directory when systemd has ended the daemon because of the watchdog.
 	firedFile = "watchdog"
 )
@@ -48,12 +50,12 @@ func (d *Daemon) startWatchdog(ctx context.Context) (w *watchdog, stop func()) {
 }
 
 func (w *watchdog) feed(ctx context.Context) {
-	for w.timeout > 0 && routine.Sleep(ctx, w.timeout/checksPerTimeout) {
+	for began := time.Now(); w.timeout > 0 && routine.Sleep(ctx, w.timeout/checksPerTimeout); {
 		w.check()
 		w.notify(systemd.SdNotifyWatchdog)
 
 		// systemd arms the watchdog only when the daemon is ready. Until then, the timeout of the start takes its place.
-		if !w.started.Load() {
+		if !w.started.Load() && time.Since(began) < maxStart {
 			w.notify(fmt.Sprintf("EXTEND_TIMEOUT_USEC=%d", w.timeout.Microseconds()))
 		}
 	}

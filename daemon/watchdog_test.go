@@ -54,6 +54,22 @@ func TestWatchdogIsFedOnlyByTheCheck(t *testing.T) {
 	}
 }
 
+func TestStartIsNotExtendedForever(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithTimeout(t.Context(), 2*maxStart)
+		defer cancel()
+		began, extended := time.Now(), time.Duration(0)
+		w := &watchdog{timeout: time.Minute, check: func() int { return 0 }, notify: func(state string) {
+			if strings.HasPrefix(state, "EXTEND_TIMEOUT_USEC=") {
+				extended = time.Since(began)
+			}
+		}}
+		if w.feed(ctx); extended < maxStart-time.Minute || extended > maxStart {
+			t.Errorf("the last extension came after %v, want about %v", extended, maxStart)
+		}
+	})
+}
+
 // TestAbortedDaemonIsReported does what systemd does with the shipped unit when the watchdog fires.
 func TestAbortedDaemonIsReported(t *testing.T) {
 	t.Parallel()

@@ -61,14 +61,15 @@ func (s *Sources) DockerContainer(ctx context.Context, id string) (Container, bo
 	return s.docker.container(ctx, id)
 }
 
-// DockerContainers lists the running containers of Docker. They have only an ID, a Name, Labels and Docker's NetworkMode.
-func (s *Sources) DockerContainers(ctx context.Context) (out []Container, err error) {
+// DockerContainers lists the containers of Docker. They have only an ID, a Name, Labels and Docker's NetworkMode.
+func (s *Sources) DockerContainers(ctx context.Context) (running, stopped []Container, err error) {
 	if s.docker == nil || s.docker.absent() {
-		return nil, nil
+		return nil, nil, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, answerWait)
 	defer cancel()
-	list, err := s.docker.list(ctx)
+	var list []listed
+	_, err = s.docker.get(ctx, "/containers/json?all=1", &list)
 	for _, l := range list {
 		c := Container{ID: l.ID, Found: Found{Labels: UserLabels(l.Labels)}, NetworkMode: l.HostConfig.NetworkMode}
 		for _, name := range l.Names {
@@ -76,9 +77,13 @@ func (s *Sources) DockerContainers(ctx context.Context) (out []Container, err er
 				c.Name = name[1:]
 			}
 		}
-		out = append(out, c)
+		if l.State == "exited" || l.State == "created" || l.State == "dead" {
+			stopped = append(stopped, c)
+		} else {
+			running = append(running, c)
+		}
 	}
-	return out, err
+	return running, stopped, err
 }
 
 // DockerStart describes the container that Docker's runtime wrapper sent as the runtimeConfig of an ADD. ok is false for

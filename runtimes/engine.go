@@ -239,6 +239,7 @@ type listed struct {
 	Names      []string // its own as /NAME, and each link to it as /OTHER/ALIAS
 	Labels     map[string]string
 	HostConfig struct{ NetworkMode string }
+	State      string
 }
 
 // list returns the running containers. Unlike an inspection, it does not wait for one that is starting or stopping.

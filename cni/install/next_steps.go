@@ -39,8 +39,8 @@ func (o Options) printNextSteps(ctx context.Context) {
 	}
 	fmt.Fprintf(o.Out, "Bulkhead is learning the calls of %s. Nothing is blocked.\n", containers)
 	if list := unseenStarts(workloads); len(list) > 0 {
-		fmt.Fprintf(o.Out, "Start them again at a quiet time, so that it sees the calls they make at startup:\n  %s\nNote that %s.\n",
-			strings.Join(restartCommands(list), "\n  "), restart.Cost(list))
+		fmt.Fprintf(o.Out, "Start them again at a quiet time, so that it sees the calls they make at startup.\nNote that %s:\n  %s\n",
+			restart.Cost(list), strings.Join(restartCommands(list), "\n  "))
 	}
 	fmt.Fprintf(o.Out, "Use your applications for a while, and then run: %s\n", command.Protect().Flag("-A"))
 }

@@ -36,11 +36,11 @@ func TestNextSteps(t *testing.T) {
 		{ID: "3", Name: "router", Runtime: "docker", Restart: "docker restart router", Waits: "it forwards"},
 	}
 	steps := `Bulkhead is learning the calls of 6 containers. Nothing is blocked.
-Start them again at a quiet time, so that it sees the calls they make at startup:
+Start them again at a quiet time, so that it sees the calls they make at startup.
+Note that ` + restart.Cost([]restart.Container{{Recreation: &api.Recreation{}}, {Engine: restart.Docker}}) + `:
   docker restart db web
   docker compose -p wiki --project-directory ` + dir + ` -f ` + dir + `/c.yaml up -d --force-recreate --no-deps -- cache nginx php
   docker restart vpn && docker restart app
-Note that ` + restart.Cost([]restart.Container{{Recreation: &api.Recreation{}}, {Engine: restart.Docker}}) + `.
 Use your applications for a while, and then run: bulkhead protect -A
 `
 	for policies, want := range []string{steps, ""} {

@@ -71,7 +71,7 @@ func Recreate(r *api.Recreation) string {
 // invocation returns Compose with the flags that select a project.
 func invocation(r *api.Recreation) string {
 	command := "docker compose"
-	if strings.HasPrefix(r.Version, "1.") { // it is no plugin of docker, and names containers differently
+	if isCompose1(r) { // it is no plugin of docker, and names containers differently
 		command = "docker-compose"
 	}
 	command += " -p " + quote.Shell(r.Project) + " --project-directory " + quote.Shell(r.Directory)
@@ -83,6 +83,8 @@ func invocation(r *api.Recreation) string {
 	}
 	return command
 }
+
+func isCompose1(r *api.Recreation) bool { return strings.HasPrefix(r.Version, "1.") }
 
 // SameFiles reports whether one call of Compose can perform two recreations.
 func SameFiles(a, b *api.Recreation) bool { return invocation(a) == invocation(b) }

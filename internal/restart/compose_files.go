@@ -28,7 +28,7 @@ const unsafeSettings = `\b(include|extends)["']?:|[\s"'\[]~[/:]|\b(network_mode|
 //
 // The CNI plugin links no YAML parser, so this reads lines. In doubt it returns false, and the advice is a restart.
 func Reproducible(r *api.Recreation) bool {
-	if !HasFiles(r) {
+	if !HasFiles(r) || isCompose1(r) { // on a current Docker, that stops the container and then crashes
 		return false
 	}
 	var lines []string
@@ -37,22 +37,28 @@ func Reproducible(r *api.Recreation) bool {
 		if text == nil {
 			return false
 		}
-		for line := range strings.Lines(string(text)) {
-			if content := strings.TrimSpace(line); content != "" && content[0] != '#' {
-				lines = append(lines, strings.TrimRight(line, " \t\r\n"))
-			}
-		}
+		lines = append(lines, significantLines(text)...)
 	}
 	text := strings.Join(lines, "\n")
 
-	for service := range r.Replicas {
+	setsReplicas := regexp.MustCompile(`\b(replicas|scale)["']?:`).MatchString(text)
+	for service, replicas := range r.Replicas {
+		if replicas == 1 && setsReplicas {
+			return false // the command has no --scale for it
+		}
 		if !regexp.MustCompile(`(^|[\s"'{,])` + regexp.QuoteMeta(strings.ToValidUTF8(service, "")) + `["']?:`).MatchString(text) {
 			return false // the files have changed
 		}
 	}
-	defined := definedVariables(r)
-	isUndefined := func(name string) bool { return !defined[name] }
-	return !regexp.MustCompile(unsafeSettings).MatchString(text) && !defined.lacksSome(text) && !slices.ContainsFunc(passedThrough(lines), isUndefined)
+	for _, path := range envFiles(lines) {
+		if !filepath.IsAbs(path) {
+			path = filepath.Join(r.Directory, path)
+		}
+		if !isLiteral(path) {
+			return false
+		}
+	}
+	return !regexp.MustCompile(unsafeSettings).MatchString(text) && !usesVariable(text) && len(passedThrough(lines)) == 0
 }
 
 // passedThrough returns the entries without a value below the key "environment", which Compose takes from the shell. It
@@ -89,14 +95,24 @@ func passedThrough(lines []string) (names []string) {
 	return names
 }
 
+// depth returns the indentation of a line. The items of a list may have that of its key, so their dash counts as deeper.
+func depth(line string) int { return len(line) - len(strings.TrimLeft(line, " -")) }
+
+// indented returns the lines of the block that line i begins.
+func indented(lines []string, i int) []string {
+	end := i + 1
+	for end < len(lines) && depth(lines[end]) > depth(lines[i]) {
+		end++
+	}
+	return lines[i+1 : end]
+}
+
 // children returns the direct entries of the block that line i begins, except those that begin a block themselves.
 func children(lines []string, i int) (entries []string) {
-	// The items of a list may have the indentation of its key, so their dash counts as deeper.
-	depth := func(line string) int { return len(line) - len(strings.TrimLeft(line, " -")) }
-	for j := i + 1; j < len(lines) && depth(lines[j]) > depth(lines[i]); j++ {
-		beginsBlock := j+1 < len(lines) && depth(lines[j+1]) > depth(lines[j])
-		if depth(lines[j]) == depth(lines[i+1]) && !beginsBlock {
-			entries = append(entries, lines[j])
+	block := indented(lines, i)
+	for j, line := range block {
+		if depth(line) == depth(block[0]) && len(indented(block, j)) == 0 {
+			entries = append(entries, line)
 		}
 	}
 	return entries
@@ -109,38 +125,45 @@ func splitEntry(line string) (key, value string) {
 	return strings.Trim(key, ` "'`), strings.TrimSpace(value)
 }
 
-// variables has the names of those that a project's env files define.
-type variables map[string]bool
-
-func definedVariables(r *api.Recreation) variables {
-	files := r.EnvFiles
-	if len(files) == 0 {
-		files = []string{filepath.Join(r.Directory, ".env")}
-	}
-	defined := variables{"COMPOSE_PROJECT_NAME": true}
-	for _, file := range files {
-		for line := range strings.Lines(string(ReadFile(file))) {
-			name, value, assigns := strings.Cut(strings.TrimPrefix(strings.TrimSpace(line), "export "), "=")
-			if assigns && (strings.HasPrefix(value, "'") || !defined.lacksSome(value)) {
-				defined[strings.TrimSpace(name)] = true
-			}
-		}
-	}
-	return defined
+// usesVariable reports whether a text refers to a variable. The shell overrides a project's env files, so their value may
+// not be the one with which it was started.
+func usesVariable(text string) bool {
+	uses := regexp.MustCompile(`\$\{?[A-Za-z_]\w*`).FindAllString(strings.ReplaceAll(text, "$$", " "), -1)
+	isFromShell := func(use string) bool { return strings.TrimLeft(use, "${") != "COMPOSE_PROJECT_NAME" }
+	return slices.ContainsFunc(uses, isFromShell)
 }
 
-// lacksSome reports whether a text refers to a variable that is not defined, even with a default.
-func (v variables) lacksSome(text string) bool {
-	isInName := func(r rune) bool {
-		return r == '_' || '0' <= r && r <= '9' || 'a' <= r && r <= 'z' || 'A' <= r && r <= 'Z'
-	}
-	for _, rest := range strings.Split(strings.ReplaceAll(text, "$$", " "), "$")[1:] {
-		rest = strings.TrimPrefix(rest, "{")
-		if name := strings.TrimSuffix(rest, strings.TrimLeftFunc(rest, isInName)); name != "" && !v[name] {
-			return true
+// isLiteral reports whether the env file of a service exists, and takes nothing from the shell.
+func isLiteral(path string) bool {
+	text := ReadFile(path)
+	lines := significantLines(text)
+	return text != nil && !slices.ContainsFunc(lines, func(line string) bool { return !strings.Contains(line, "=") || usesVariable(line) })
+}
+
+// significantLines returns the lines that are neither empty nor comments.
+func significantLines(text []byte) (lines []string) {
+	for line := range strings.Lines(string(text)) {
+		if content := strings.TrimSpace(line); content != "" && content[0] != '#' {
+			lines = append(lines, strings.TrimRight(line, " \t\r\n"))
 		}
 	}
-	return false
+	return lines
+}
+
+// envFiles returns the values of the key "env_file". Those of its long form are no paths.
+func envFiles(lines []string) (paths []string) {
+	for i, line := range lines {
+		if key, value := splitEntry(line); key == "env_file" {
+			for _, entry := range append(strings.Split(strings.Trim(value, "[]"), ","), indented(lines, i)...) {
+				if path := strings.Trim(entry, ` -"'`); path != "" {
+					paths = append(paths, path)
+				}
+			}
+		} else if strings.Contains(value, "env_file") {
+			paths = append(paths, value) // a flow mapping, which is not read
+		}
+	}
+	return paths
 }
 
 // ReadFile returns the content of a file that a label of Compose names, or nil.

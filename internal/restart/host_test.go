@@ -17,6 +17,10 @@ func TestHost(t *testing.T) {
 		m.Labels[key] = value
 		return m
 	}
+	stopped := func(m Member) Member {
+		m.Stopped = true
+		return m
+	}
 	php := service("php-1", "php")
 	const up = "docker compose -p wiki --project-directory /w -f /w/a.yaml -f '/b c.yaml' up -d --force-recreate --no-deps"
 
@@ -31,6 +35,8 @@ func TestHost(t *testing.T) {
 		"a chain": {[]Member{php, service("a-log", "log", "id-web-1"), service("web-1", "web", "php-1")},
 			[]string{"web-1", "a-log"}, up + " -- log php web"},
 		"a plain sharer":    {[]Member{php, {ID: "d", Name: "debug", Needs: []string{"id-php-1"}}}, []string{"debug"}, ""},
+		"a stopped sharer":  {[]Member{php, stopped(service("backup-1", "backup", "php-1"))}, nil, ""},
+		"a stopped replica": {[]Member{php, stopped(service("php-2", "php"))}, nil, ""},
 		"another project":   {[]Member{php, with(service("web-1", "web", "php-1"), composeProject, "blog")}, []string{"web-1"}, ""},
 		"labels of a build": {[]Member{{ID: "j", Name: "job", Labels: map[string]string{composeProject: "wiki", composeService: "php"}}, php}, nil, ""},
 	} {

@@ -157,18 +157,23 @@ func sameServer(learned *flow.Edge, e alert.Edge) bool {
 	return learned.Server.Kind == identity.World && slices.ContainsFunc(learned.Addrs.Items, isServerAddr)
 }
 
-// WithAddress returns an edge whose server is a service or an address. That of a held call can be a DNS name, which gets
-// an address that the client has called. Any other edge is returned as it is.
-func (am *Manager) WithAddress(a *alert.Alert, e alert.Edge) alert.Edge {
+// WithAddresses returns edges whose servers are services or addresses. That of a held call can be a DNS name, which gives
+// an edge for each address that the client has called. Any other edge is returned as it is.
+func (am *Manager) WithAddresses(a *alert.Alert, e alert.Edge) (out []alert.Edge) {
 	_, serviceErr := identity.ParseService(e.Server)
 	_, addrErr := netip.ParseAddr(e.Server)
 	if serviceErr == nil || addrErr == nil {
-		return e
+		return []alert.Edge{e}
 	}
 
 	learned := edgeOfAlert(am.observer.AllEdges().Edges(), a, e)
-	if learned != nil && learned.Server.Kind == identity.World && learned.Server.Name == e.Server && len(learned.Addrs.Items) > 0 {
-		e.Name, e.Server = e.Server, learned.Addrs.Items[0].What.String()
+	if learned == nil || learned.Server.Kind != identity.World || learned.Server.Name != e.Server || len(learned.Addrs.Items) == 0 {
+		return []alert.Edge{e}
 	}
-	return e
+	e.Name = e.Server
+	for _, addr := range learned.Addrs.Items {
+		e.Server = addr.What.String()
+		out = append(out, e)
+	}
+	return out
 }

@@ -100,14 +100,14 @@ type advisor func(restart.Member) (command string, recreation *api.Recreation)
 // started do not show all shared networks yet, and a command that omits a sharer cuts that off.
 func (h *Handler) dockerAdvisor(ctx context.Context) advisor {
 	present := sync.OnceValues(func() (*restart.Host, error) {
-		list, err := h.runtimes.DockerContainers(ctx)
+		running, stopped, err := h.runtimes.DockerContainers(ctx)
 		if err != nil {
 			h.log.Debug("Docker's containers not listed", "err", err)
-			list = h.docker.networkless.list()
+			running = h.docker.networkless.list()
 		}
-		members := make([]restart.Member, len(list))
-		for i, c := range list {
-			members[i] = restart.Member{ID: c.ID, Name: c.Name, Labels: c.Labels}
+		members := make([]restart.Member, len(running)+len(stopped))
+		for i, c := range slices.Concat(running, stopped) {
+			members[i] = restart.Member{ID: c.ID, Name: c.Name, Labels: c.Labels, Stopped: i >= len(running)}
 			if owner, shares := strings.CutPrefix(c.NetworkMode, "container:"); shares {
 				members[i].Needs = []string{owner}
 			}

@@ -160,7 +160,9 @@ func (q *Service) patchAlert(b *patch.Builder, r *api.PatchRequest, write func(.
 		}
 		for _, e := range alerting.EdgesOf(a) {
 			found = true
-			q.patchEdge(b, r, a, e, write)
+			for _, e := range q.Alerting.WithAddresses(a, e) {
+				q.patchEdge(b, r, a, e, write)
+			}
 		}
 	}
 	b.Patch.Subjects = ordered.Union(b.Patch.Subjects, r.Subjects)
@@ -186,7 +188,6 @@ func (q *Service) patchEdge(b *patch.Builder, r *api.PatchRequest, a *alert.Aler
 	view := b.Writer.View
 	words := directory.WordsOf(view)
 	name := fmt.Sprintf("%s → %s %s/%d", words.Name(alerting.ClientOf(a, e)), words.Name(e.Server), e.Protocol, e.Port)
-	e = q.Alerting.WithAddress(a, e)
 	c, err := q.connectionOf(view, a, e)
 	if err != nil {
 		b.Obstaclef("%s: %v", name, err)

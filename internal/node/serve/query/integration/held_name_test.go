@@ -2,6 +2,7 @@ package query_test
 
 import (
 	"net/netip"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -22,22 +23,29 @@ func TestAlertAboutHeldName(t *testing.T) {
 	d.Alerts.List.Now = func() time.Time { return now }
 	const name = "files.example.com"
 	client := resolve.PodPeer(d.Index.View().Workload("web-1"))
-	server := identity.Peer{Kind: identity.World, Addr: netip.MustParseAddr("192.0.2.80")}
-	d.Observer.Graph.ObserveNamed(flow.Record{Time: now, Workload: "web-1", Event: flow.NewConnection, Direction: policy.Egress, Verdict: policy.Allow,
-		Client: client.Addr, Server: server.Addr, Protocol: identity.TCP, Port: 443, Count: 1}, client, server, nil, []string{name})
+	addrs := []string{"192.0.2.80", "192.0.2.81"}
+	for _, addr := range addrs {
+		server := identity.Peer{Kind: identity.World, Addr: netip.MustParseAddr(addr)}
+		d.Observer.Graph.ObserveNamed(flow.Record{Time: now, Workload: "web-1", Event: flow.NewConnection, Direction: policy.Egress, Verdict: policy.Allow,
+			Client: client.Addr, Server: server.Addr, Protocol: identity.TCP, Port: 443, Count: 1}, client, server, nil, []string{name})
+	}
 	d.Alerts.List.Add(alert.Alert{Kind: alert.NewEdge, Severity: alert.Medium, Verdict: policy.Allow, Time: now, First: now, Last: now, Count: 1,
 		Client: alert.Party{Service: "shop/web"}, Server: alert.Party{Service: name}, Protocol: identity.TCP, Port: 443}, policy.Egress)
 	now = now.Add(time.Minute)
 	id := d.Alerts.List.Due()[0].ID
 
-	// As for any alert, a denial has the address, because no rule closes the other names of that host.
-	for deny, want := range map[bool]string{false: name, true: server.Addr.String()} {
+	// As for any alert, a denial has the addresses, because no rule closes the other names of that host.
+	for deny, want := range map[bool][]string{false: {name}, true: addrs} {
 		p, err := d.Query.Patch(ctx, api.PatchRequest{Alert: id, Deny: deny})
-		if err != nil || len(p.Obstacles) > 0 || len(p.Calls) != 1 || p.Calls[0].Server != want {
-			t.Errorf("deny %t: got the calls %+v and the obstacles %q, %v; want the call to %s", deny, p.Calls, p.Obstacles, err, want)
+		var servers []string
+		for _, c := range p.Calls {
+			servers = append(servers, c.Server)
+		}
+		if slices.Sort(servers); err != nil || len(p.Obstacles) > 0 || !slices.Equal(servers, want) {
+			t.Errorf("deny %t: got the calls %+v and the obstacles %q, %v; want the calls to %s", deny, p.Calls, p.Obstacles, err, want)
 		}
 		for _, e := range p.Edits {
-			if !deny && strings.Contains(e.After, server.Addr.String()) {
+			if !deny && strings.Contains(e.After, "192.0.2.8") {
 				t.Errorf("the rule has the address instead of the name:\n%s", e.After)
 			}
 		}
