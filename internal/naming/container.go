@@ -110,12 +110,19 @@ func (c Container) UnnamedImage() string {
 	if !c.AutoRemove || !isMadeUp(c.Name) {
 		return ""
 	}
-	repository := Repository(c.Image)
+	repository := withoutTag(c.Image)
 	return repository[strings.LastIndexByte(repository, '/')+1:]
 }
 
-// Repository returns the reference of an image without its tag or digest.
+// Repository returns the reference of an image without its tag or digest. An ID is returned whole.
 func Repository(reference string) string {
+	if strings.HasPrefix(reference, "sha256:") {
+		return reference
+	}
+	return withoutTag(reference)
+}
+
+func withoutTag(reference string) string {
 	name, _, _ := strings.Cut(reference, "@")
 	if colon := strings.LastIndexByte(name, ':'); colon > strings.LastIndexByte(name, '/') {
 		return name[:colon]

@@ -142,3 +142,15 @@ func TestInheritedKeys(t *testing.T) {
 		}
 	}
 }
+
+func TestRepository(t *testing.T) {
+	for reference, want := range map[string]string{
+		"registry.example:5000/web:1": "registry.example:5000/web",
+		"web@sha256:0123":             "web",
+		"sha256:0123":                 "sha256:0123",
+	} {
+		if got := Repository(reference); got != want {
+			t.Errorf("%s: got %s, want %s", reference, got, want)
+		}
+	}
+}

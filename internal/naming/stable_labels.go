@@ -4,8 +4,6 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-
-	"k8s.io/apimachinery/pkg/api/validate/content"
 )
 
 // Labels that distinguish the installations of an application, and its components.
@@ -98,13 +96,8 @@ func OfImage(key string, l Labels) bool {
 	return imageKeys[key] || slices.ContainsFunc(imagePrefixes, func(p string) bool { return strings.HasPrefix(key, p) })
 }
 
-// Selectable reports whether a value is valid in a selector and not empty.
-func Selectable(value string) bool {
-	return value != "" && len(content.IsLabelValue(value)) == 0
-}
-
 // IsStable reports whether a label outlasts a new version and can be used in a selector.
 func IsStable(key string, l Labels) bool {
-	valid := Selectable(l[key]) && len(content.IsLabelKey(key)) == 0
+	valid := Selectable(l[key]) && isLabelKey(key)
 	return valid && !IsVolatile(key, l[key]) && !OfImage(key, l)
 }

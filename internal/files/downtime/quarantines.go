@@ -68,7 +68,7 @@ func (q Quarantine) covers(s start) bool {
 	}
 
 	hasImageName := false
-	if q.FromImage {
+	if q.FromImage || slices.Contains(q.Containers, s.Name) { // such a container may return with its earlier image
 		trusting := s.Container
 		trusting.Inherited = []string{}
 		hasImageName = q.isServiceOf(trusting)

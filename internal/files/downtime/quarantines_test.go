@@ -71,6 +71,7 @@ func TestQuarantinesCoverByLabels(t *testing.T) {
 		{"no name", service("unnamed-tool"), docker("zen_hopper", "", ""), true},
 		{"a name that was kept", kept, docker("x", `"app":"billing"`, `"app"`), true},
 		{"a name that was not kept", service("billing"), docker("x", `"app":"billing"`, `"app"`), false},
+		{"a covered container with its earlier image", service("billing"), docker("shop-web-1", `"app":"billing"`, `"app"`), true},
 		{"the project that has the name", twin, docker("x", compose("a", "b-c"), ""), true},
 		{"the project that has a qualified name", twin, docker("x", compose("a-b", "c"), ""), false},
 		{"a qualified name", service("a-b.c"), docker("x", compose("a-b", "c"), ""), true},

@@ -114,7 +114,8 @@ func (h *Handler) warnImageNames() {
 	}
 	slices.Sort(moves)
 	h.health.WarnIf("image labels", len(moves) > 0, "labels of an image still identify containers of these services, and other containers "+
-		"of that image may get their permissions; remove the labels from the image, and set them where the container is started: %s",
+		"of that image may get their permissions; end any that only borrows the image, remove the labels from the image, "+
+		"and set them where the service is started: %s",
 		count.List(moves, desired.MaxReported))
 }
 

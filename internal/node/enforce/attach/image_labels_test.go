@@ -154,3 +154,20 @@ func TestKeptImageGainsNoLabel(t *testing.T) {
 		t.Errorf("a later image has joined the project %s", project)
 	}
 }
+
+func TestOwnLabelEndsAnAssumedName(t *testing.T) {
+	named := identity.Labels{identity.ServiceNameLabel: "backup"}
+	u := upgrade(t, map[string]identity.Labels{"backup": named})
+	u.starts(foundWith("first", "theirs", named, nil), "backup") // nothing shows yet that no image has named it
+	u.starts(foundWith("nightly", "ours", nil, named), "backup")
+	u.starts(foundWith("second", "theirs", named, nil), "second")
+}
+
+func TestRunningContainerKeepsNameBesideOthers(t *testing.T) {
+	labels := identity.Labels{"app": "mix"}
+	u := upgrade(t, map[string]identity.Labels{"mix": labels})
+	u.runs(foundWith("a", "plain", nil, labels), "mix")
+	u.runs(foundWith("b", "labeled", labels, nil), "mix")
+	u.starts(foundWith("a", "plain", nil, labels), "mix")
+	u.starts(foundWith("b", "labeled", labels, nil), "mix")
+}

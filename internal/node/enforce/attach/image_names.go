@@ -20,7 +20,7 @@ const (
 )
 
 // imageNames has the services that were stored before the labels of images were told apart. Their records do not say who
-// set a label, so the first container of each shows it. No service is added later.
+// set a label, so the first container of each shows it. Only a container that such a release has started adds one later.
 type imageNames struct {
 	store  *store.Store
 	health *health.Status
@@ -34,6 +34,8 @@ type imageName struct {
 	Labels       identity.Labels `json:"labels,omitempty"`
 	Repositories []string        `json:"repositories,omitempty"` // empty once the labels were moved to the containers
 	Containers   []string        `json:"containers,omitempty"`   // these names stay, so that a rollback of the image works
+
+	Assumed bool `json:"assumed,omitempty"` // only containers that started after the upgrade have claimed it
 }
 
 // imageClaim is a container that belongs to a service only if labels of its image count.
@@ -81,7 +83,7 @@ func (n *imageNames) admit(c imageClaim) identity.Labels {
 	e, exists := n.services[c.service.String()]
 	isFirst := e.Labels == nil
 	switch {
-	case !exists:
+	case !exists && (!c.running || len(n.services) >= maxImageNames):
 		return nil
 	case isFirst || c.running:
 		if !c.isPlausible() {
@@ -96,11 +98,12 @@ func (n *imageNames) admit(c imageClaim) identity.Labels {
 	if isFirst {
 		e.Labels = c.labels
 	}
+	e.Assumed = (isFirst || e.Assumed) && !c.running
 	granted := maps.Clone(c.labels)
 	maps.DeleteFunc(granted, func(key, value string) bool { return e.Labels[key] != value })
 
 	e.Repositories, e.Containers = withKeeper(e.Repositories, c.repository), withKeeper(e.Containers, c.container)
-	if isFirst || len(e.Repositories) != len(before.Repositories) || len(e.Containers) != len(before.Containers) {
+	if isFirst || e.Assumed != before.Assumed || len(e.Repositories) != len(before.Repositories) || len(e.Containers) != len(before.Containers) {
 		n.services[c.service.String()] = e
 		n.saveLocked()
 	}
@@ -146,9 +149,10 @@ func (n *imageNames) noteOwn(service identity.Service, container string, found r
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	e, exists := n.services[service.String()]
-	wasMoved := e.knows(container, found.Repository) || naming.HasComposeMark(found.Labels)
+	isKnown := e.knows(container, found.Repository)
+	wasMoved := isKnown || naming.HasComposeMark(found.Labels)
 	switch {
-	case exists && e.Labels == nil:
+	case exists && e.Labels == nil, e.Assumed && !isKnown: // its creator names the service, so no image ever did
 		delete(n.services, service.String())
 	case wasMoved && len(e.Repositories) > 0:
 		e.Repositories = nil

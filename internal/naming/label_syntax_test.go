@@ -1,0 +1,31 @@
+package naming
+
+import (
+	"strings"
+	"testing"
+
+	"k8s.io/apimachinery/pkg/util/validation"
+)
+
+func TestSyntaxIsThatOfKubernetes(t *testing.T) {
+	parts := []string{"", "a", "Z", "7", "-", "_", ".", "/", " ", "é", strings.Repeat("a", 62), strings.Repeat("a.", 126)}
+	texts := []string{""}
+	for range 4 {
+		var longer []string
+		for _, text := range texts {
+			for _, part := range parts {
+				longer = append(longer, text+part)
+			}
+		}
+		texts = longer
+	}
+
+	for _, text := range texts {
+		if want := text != "" && len(validation.IsValidLabelValue(text)) == 0; Selectable(text) != want {
+			t.Errorf("value %q: want %t", text, want)
+		}
+		if want := len(validation.IsQualifiedName(text)) == 0; isLabelKey(text) != want {
+			t.Errorf("key %q: want %t", text, want)
+		}
+	}
+}
