@@ -33,7 +33,7 @@ const (
 	Bound            Kind = "bound"             // high: a workload exceeded maxEntries, or its record of peers is full; low if a reply set stays full
 	Cluster          Kind = "cluster"           // high or critical: an unauthorized update from a member, or a conflicting address claim, was rejected, or a concurrent change was lost
 	State            Kind = "state"             // critical: the stored state was damaged and set aside; policies, modes and workloads come from copies, history and learned calls are lost
-	DaemonDown       Kind = "daemon-down"       // high; medium for a past downtime without a refused start or the emergency switch: the workloads of a node have had no daemon for a minute, or the daemon is back after that or after refused starts
+	DaemonDown       Kind = "daemon-down"       // high; medium for a past downtime without a refused start or the emergency switch: the workloads of a node have had no daemon for a minute, or the daemon is back after that, after refused starts or after a restart by systemd's watchdog
 	Unprotected      Kind = "unprotected"       // high: a service runs with less protection than it had, or under another name without it, and no command declared that; medium: a new service is the only unrestricted one of its namespace or project
 	Emergency        Kind = "emergency"         // high: a user turned on the emergency switch; the alert stays open until the switch is lifted
 	InvalidConfig    Kind = "invalid-config"    // high: the configuration is invalid, so the daemon runs with its last valid one; the alert stays open until it starts with a valid one

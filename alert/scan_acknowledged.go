@@ -1,6 +1,7 @@
 package alert
 
 import (
+	"cmp"
 	"hash/maphash"
 	"maps"
 	"net/netip"
@@ -19,6 +20,7 @@ import (
 type attempts struct {
 	tried    map[uint64]struct{} // by attemptOf; up to maxTargets
 	reported *Alert              // nil while there is too little evidence
+	program  string              // the first one that was not in the image
 }
 
 // attemptOf returns a hash of the server, the port and the outcome of a call. Unlike [targetOf], it distinguishes outside
@@ -44,6 +46,9 @@ func (t *attempts) add(c *Case) {
 	if len(t.tried) < maxTargets {
 		t.tried[attemptOf(c)] = struct{}{}
 	}
+	if t.program == "" && isForeign(c.Process) {
+		t.program = c.Process.Command
+	}
 }
 
 // report remembers a copy of the alert, and returns the alert.
@@ -62,7 +67,12 @@ func (j *Judge) repeatedScanLocked(c *Case, event *Alert) *Alert {
 	if scan == nil || j.hasExpired(scan) {
 		return nil
 	}
-	if _, tried := scan.tried[attemptOf(c)]; !tried {
+
+	// The scan does not explain the end of a call that has worked, or a program that it did not use.
+	_, tried := scan.tried[attemptOf(c)]
+	wasCutOff := c.Outcome() == policy.Deny && !c.Worked.IsZero()
+	isOtherProgram := isForeign(c.Process) && (scan.program == "" || c.Process.Command != scan.program)
+	if !tried || wasCutOff || isOtherProgram {
 		return nil
 	}
 
@@ -93,11 +103,12 @@ func (j *Judge) endAcknowledgedLocked(k suspectKey) {
 	scan := parts[i]
 	for _, other := range parts {
 		maps.Copy(scan.tried, other.tried)
+		scan.program = cmp.Or(scan.program, other.program)
 	}
 	scan.reported.evidence = 0
 	maps.DeleteFunc(j.ended, func(_ suspectKey, old *attempts) bool { return j.hasExpired(old) })
 	if len(j.ended) < j.Clients {
-		j.ended[k] = &attempts{scan.tried, scan.reported}
+		j.ended[k] = &attempts{scan.tried, scan.reported, scan.program}
 	}
 
 	j.removeSuspectLocked(k)

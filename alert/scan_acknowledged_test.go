@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -65,6 +66,23 @@ func TestAcknowledgementEndsAScan(t *testing.T) {
 				t.Errorf("got %+v, want a second scan of 31 ports with its own ID", open)
 			}
 		})
+	}
+}
+
+func TestAcknowledgedScanHidesNoOtherCause(t *testing.T) {
+	for name, edit := range map[string]func(*Case){
+		"a call that has worked": func(c *Case) { c.Worked = c.Record.Time },
+		"a foreign program":      func(c *Case) { c.Process = &flow.Process{Command: "/tmp/nc", NotInImage: "written"} },
+	} {
+		s := newScanScene(t, false)
+		s.folder.Ack(s.try(1000, 30)[0].ID)
+
+		c := s.seen(policy.Ingress, evil, db, identity.TCP, 1001, policy.Deny)
+		edit(&c)
+		s.dispatcher.Report(c)
+		if open := s.try(0, 0); len(open) != 1 || open[0].Port != 1001 {
+			t.Errorf("%s: got %+v, want an alert about it", name, open)
+		}
 	}
 }
 

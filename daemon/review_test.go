@@ -290,3 +290,31 @@ func TestLearnElsewhere(t *testing.T) {
 		t.Errorf("an export of a later version: %v", err)
 	}
 }
+
+func TestScanDuringLearningRecursAfterItsAcknowledgement(t *testing.T) {
+	t.Parallel()
+	n := newNode(t)
+	d := n.start()
+	web, bad := n.pod("web-1"), n.pod("bad-1")
+	d.add(web, bad)
+	scan := func(first int) {
+		for port := first; port < first+10; port++ {
+			if c, err := bad.dial(web.v4, port); err == nil {
+				c.Close()
+				t.Fatalf("somebody listens at port %d", port)
+			}
+		}
+	}
+
+	var acknowledged string
+	scan(2000)
+	d.wantAlert(alert.PortScan, "the first scan", func(a alert.Alert) bool {
+		acknowledged = a.ID
+		return a.Ports == 10
+	})
+	_, err := d.client.MarkAlert(t.Context(), api.AlertMark{ID: acknowledged, Ack: true})
+	n.must(err)
+
+	scan(3000)
+	d.wantAlert(alert.PortScan, "the second scan", func(a alert.Alert) bool { return a.ID != acknowledged })
+}

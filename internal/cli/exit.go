@@ -59,7 +59,7 @@ func (env *Env) Exit(ctx context.Context, err error) int {
 	env.progress.Stop()
 
 	// A command may have skipped the requests that were canceled, so even a result without an error is incomplete.
-	if ctx.Err() != nil && (err == nil || errors.Is(err, context.Canceled)) {
+	if ctx.Err() != nil && (err == nil || errors.Is(err, context.Canceled) || env.daemon.frozen.Load()) {
 		if env.untilStopped || env.Watch {
 			return exitOK
 		}

@@ -25,6 +25,9 @@ func (f *Facts) loadAttacks(ctx context.Context, c Source) error {
 		if a.Details.Sweep {
 			f.sweeps = append(f.sweeps, a)
 		}
+		if a.Details.Cause != "" {
+			f.outages = append(f.outages, a)
+		}
 	}
 	f.attacks = slices.DeleteFunc(list, func(a alert.Alert) bool { return !ids[a.ID] })
 	return err
@@ -38,17 +41,24 @@ func isAttack(a *alert.Alert) bool {
 // attackOf returns the ID of the attack that a call belongs to, or "". Its alert lists the call, or the client first made
 // the call during the attack.
 func (f *Facts) attackOf(e api.Edge) string {
+	if f.isCutOff(e) {
+		return ""
+	}
 	for _, a := range f.attacks {
 		isOwn := a.Client.Service == e.Client && e.Client != policy.NetworkWorld || a.Client.Addr.String() == e.Client
-		began := !e.First.Before(a.First) && e.First.Sub(a.Last) <= sweepSlack
+		began := beganDuring(&a, e)
 		if e.Protocol == api.ProtocolLookup { // it has no times
 			began = a.Server.Name == e.Server || a.Server.Name == "" && (a.Kind == alert.DeniedLookup || a.Kind == alert.DNSTunnel)
 		}
-		if isOwn && began && isAttack(&a) || slices.ContainsFunc(a.Details.Edges, func(x alert.Edge) bool { return isCall(&a, x, e) }) {
+		if isOwn && began && isAttack(&a) || listsCall(&a, e) {
 			return cmp.Or(a.Details.ClientID, a.ID)
 		}
 	}
 	return ""
+}
+
+func listsCall(a *alert.Alert, e api.Edge) bool {
+	return slices.ContainsFunc(a.Details.Edges, func(x alert.Edge) bool { return isCall(a, x, e) })
 }
 
 // isCall reports whether the edge of an alert describes a call.

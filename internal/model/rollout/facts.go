@@ -43,6 +43,7 @@ type Facts struct {
 	warnings    []api.Warning     // of that node
 	attacks     []alert.Alert     // see [Facts.loadAttacks]
 	sweeps      []alert.Alert     // those of attacks that are about sweeps
+	outages     []alert.Alert     // about calls that a change has cut off
 	dropped     []alert.Alert     // the open alerts about denied calls; see [Facts.loadDropped]
 	engines     []api.OtherEngine
 

@@ -3,6 +3,7 @@ package observe
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -96,7 +97,7 @@ func (ob *Observer) reviewLocked() {
 	ob.health.Warn("edges", strings.Join(ob.CapacityGaps(), "; "))
 	if rv.ready {
 		rv.unreported = append(rv.unreported, newlyHeld...)
-		hasNews := len(rv.unreported) > 0 || len(probes) > len(rv.reported)
+		hasNews := len(rv.unreported) > 0 || slices.ContainsFunc(probes, func(p flow.Probe) bool { return !rv.alertedAbout(p) })
 		if hasNews && rv.reportAt.IsZero() {
 			rv.reportAt = time.Now().Add(heldBatchDelay)
 			ob.markDirty()

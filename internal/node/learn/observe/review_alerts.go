@@ -15,6 +15,9 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
+// rescanPorts is the number of further closed ports at which a workload has scanned again.
+const rescanPorts = 5
+
 // alertHeldLocked raises one alert for each local workload that is learning and has newly suspicious edges.
 func (ob *Observer) alertHeldLocked() {
 	rv := &ob.review
@@ -30,8 +33,10 @@ func (ob *Observer) alertHeldLocked() {
 		a.Severity = alert.High
 		a.Server = alert.Party{Service: p.Server.String(), Addr: p.Server.Addr} // a held call may have another one
 		a.Protocol, a.Port, a.Ports = identity.AnyProtocol, 0, p.Ports
-		a.First = p.First
-		a.Last = p.Last
+		a.First, a.Last = p.First, p.Last
+		if rv.lastReport(p) != nil { // the new attempts are another scan if the earlier one was acknowledged
+			a.First = p.Last
+		}
 		a.Reason = fmt.Sprintf("%s tried %d closed ports during learning, starting with %s",
 			words.Choose(p.Client.String(), p.Client.Name), p.Ports, words.End(p.Server.String()))
 	}
@@ -137,7 +142,16 @@ func (ob *Observer) stillHeld(list []flow.Edge) (held, later []flow.Edge) {
 	return held, later
 }
 
-// alertedAbout reports whether an alert was already raised for a scanning workload.
+// alertedAbout reports whether an alert was already raised for a scanning workload, which has not scanned again since.
 func (rv *review) alertedAbout(p flow.Probe) bool {
-	return slices.ContainsFunc(rv.reported, func(o flow.Probe) bool { return o.Client == p.Client })
+	last := rv.lastReport(p)
+	return last != nil && p.Ports < last.Ports+rescanPorts
+}
+
+// lastReport returns the state of a workload's scan at the last alerts, or nil.
+func (rv *review) lastReport(p flow.Probe) *flow.Probe {
+	if i := slices.IndexFunc(rv.reported, func(o flow.Probe) bool { return o.Client == p.Client }); i >= 0 {
+		return &rv.reported[i]
+	}
+	return nil
 }

@@ -160,6 +160,9 @@ func (q *Service) patchAlert(b *patch.Builder, r *api.PatchRequest, write func(.
 		}
 		for _, e := range alerting.EdgesOf(a) {
 			found = true
+			if len(r.Subjects) == 0 && isDueToQuarantine(a, e) {
+				continue
+			}
 			for _, e := range q.Alerting.WithAddresses(a, e) {
 				q.patchEdge(b, r, a, e, write)
 			}
@@ -182,6 +185,15 @@ func (q *Service) patchAlert(b *patch.Builder, r *api.PatchRequest, write func(.
 		return api.Errorf(api.BadRequest, "alert %s has no connection that a policy could allow or deny", r.Alert)
 	}
 	return nil
+}
+
+// isDueToQuarantine reports whether an alert has an edge only because its own quarantine blocked that.
+func isDueToQuarantine(a *alert.Alert, e alert.Edge) bool {
+	precedes := func(r alert.Response) bool {
+		isQuarantine := !r.QuarantineUntil.IsZero() || !r.Until.IsZero()
+		return isQuarantine && r.Time.Before(e.First)
+	}
+	return e.Quarantined && slices.ContainsFunc(a.Details.Responses, precedes)
 }
 
 func (q *Service) patchEdge(b *patch.Builder, r *api.PatchRequest, a *alert.Alert, e alert.Edge, write func(...permit.Call) bool) {
