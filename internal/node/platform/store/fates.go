@@ -67,6 +67,7 @@ var Fates = map[string]struct {
 	"bucket names":          {Disposable, "DNS answers to the node's own workloads"},
 	"bucket former owners":  {Disposable, "names late packets on this node"},
 	"key imageNames":        {Disposable, "an exception for the containers of this node, which its status reports"},
+	"file missed-starts":    {Disposable, "the containers of this node, which end with it"},
 	"key heldDenials":       {Disposable, "rules of the node's own workloads"},
 	"key left":              {Disposable, "describes the node's kernel"},
 	"key clockAnchor":       {Disposable, "describes the node's clock"},
