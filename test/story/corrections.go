@@ -206,6 +206,10 @@ var corrections = []*correction{
 		since: "v0.9.0", commands: "`quarantine`, `explain`",
 		result: "Peers in mode `enforce` deny a quarantined workload too, by the rule `built-in quarantine`, and a Service's calls go to its other replicas. " +
 			"Lifting a service also lifts its ended pods.",
+		explains: func(d difference) bool {
+			isNew := d.in("alerts", "alerts show") && d.added("")["kind"] == "denied"
+			return isNew && strings.Contains(string(toJSON(d.got)), `"quarantined":true`)
+		},
 	},
 	{
 		since: "v0.9.0", commands: "`allow`, `deny`, `review`",
