@@ -100,7 +100,7 @@ var corrections = []*correction{
 		leaves: otherPolicies,
 		explains: func(d difference) bool {
 			narrows := d.in("protect") && len(d.current.servicesOf("try-narrow", "narrow")) > 0
-			isHandedOver := strings.Contains(d.current.stdout, `"NetworkPolicy"`) && strings.HasPrefix(d.subject, ".steps[]")
+			isHandedOver := strings.Contains(d.current.stdout, "kind: NetworkPolicy") && strings.HasPrefix(d.subject, ".steps[]")
 			return narrows && d.current.isInKubernetes() && isHandedOver
 		},
 	},
