@@ -51,7 +51,7 @@ func TestRestartIsNoFirstStart(t *testing.T) {
 }
 
 // TestAdoptedContainerRestarts verifies the advice for a container that was running before the daemon, from the moment
-// at which it is listed, and that the next daemon still knows that its first start was missed.
+// at which it is adopted, and that the next daemon still knows that its first start was missed.
 func TestAdoptedContainerRestarts(t *testing.T) {
 	t.Parallel()
 	n := newNode(t)
@@ -85,7 +85,9 @@ func TestAdoptedContainerRestarts(t *testing.T) {
 
 	var w api.Workload
 	eventually(t, "the adoption", func() (err error) {
-		w, err = d.workload(php.id)
+		if w, err = d.workload(php.id); err == nil && w.Engine == "" {
+			err = fmt.Errorf("it has not ended: %+v", w)
+		}
 		return err
 	})
 	if w.Restart != "docker restart php-1 && docker restart web-1" || w.Recreation == nil || fmt.Sprint(w.Recreation.Replicas) != "map[php:1 web:1]" {

@@ -49,9 +49,13 @@ func (o Options) printNextSteps(ctx context.Context) {
 func withAdoptable(workloads []api.Workload, unprotected []api.Unprotected) []api.Workload {
 	workloads = slices.DeleteFunc(workloads, func(w api.Workload) bool { return !w.Local || w.HostNetwork })
 	for _, u := range unprotected {
-		isListed := slices.ContainsFunc(workloads, func(w api.Workload) bool { return w.ID == u.ID })
-		if u.Runtime == restart.Docker && u.Waits == "" && !isListed {
-			workloads = append(workloads, api.Workload{ID: u.ID, Name: u.Name, Restart: u.Restart, Recreation: u.Recreation})
+		adoptable := api.Workload{ID: u.ID, Name: u.Name, Restart: u.Restart, Recreation: u.Recreation}
+		switch i := slices.IndexFunc(workloads, func(w api.Workload) bool { return w.ID == u.ID }); {
+		case u.Runtime != restart.Docker || u.Waits != "":
+		case i < 0:
+			workloads = append(workloads, adoptable)
+		case workloads[i].Restart == "" && !workloads[i].StartSeen: // it is listed before its adoption has ended
+			workloads[i] = adoptable
 		}
 	}
 	return workloads

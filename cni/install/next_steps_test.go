@@ -29,6 +29,7 @@ func TestNextSteps(t *testing.T) {
 		{Name: "new", Local: true, Restart: "docker restart new", StartSeen: true},
 		{Name: "remote", Restart: "docker restart remote"},
 		{Name: "cache", Local: true, Restart: "docker restart cache", Recreation: composed("/c.yaml", map[string]int{"cache": 1})},
+		{ID: "2", Name: "php", Local: true},
 	}
 	unprotected := []api.Unprotected{
 		{ID: "1", Name: "db", Runtime: "docker", Restart: "docker restart db"},

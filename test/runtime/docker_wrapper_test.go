@@ -253,7 +253,7 @@ func TestDockerRegistered(t *testing.T) {
 	d.bypassIsReported(t)
 
 	out, _ := d.bulkhead("doctor")
-	_, advice, _ := strings.Cut(out, "docker compose ")
+	_, advice, _ := strings.Cut(out, "docker-compose ")
 	advice, _, _ = strings.Cut(advice, "\n")
 	shell("docker-compose " + advice)
 	if got := d.docker("exec", "db", "/bin/sh", "-c", "echo $PASSWORD $(cat /data/table)"); got != "real orders" {
