@@ -29,12 +29,13 @@ func TestFeed(t *testing.T) {
 	go func() {
 		done <- f.Each(ctx, 1, all, func(i int) error { got <- i; return nil })
 	}()
-	first := <-got // followed from now on or before the next add takes the lock
+	first := <-got
+	f.Add(-1)
+	second := <-got // the past is sent before the subscription, and any later item after it
 	f.mu.Lock()
 	following := len(f.subscribers)
 	f.mu.Unlock()
-	f.Add(-1)
-	if second := <-got; first != feedKeep+9 || second != -1 || following != 1 {
+	if first != feedKeep+9 || second != -1 || following != 1 {
 		t.Errorf("followed %d, %d with %d followers", first, second, following)
 	}
 	cancel()
