@@ -38,7 +38,7 @@ func socketTransport(socket string) http.RoundTripper {
 }
 
 // watchedTransport ends a request that waits for a frozen daemon. A daemon that is only busy with the request still
-// answers a trivial one. A stream and --watch are meant to wait, so they only get a warning.
+// answers a trivial one. A stream and a command that runs until it is stopped are meant to wait, so they only get a warning.
 type watchedTransport struct {
 	env    *Env
 	next   http.RoundTripper
@@ -64,7 +64,7 @@ func (env *Env) watched(next http.RoundTripper, program string) http.RoundTrippe
 }
 
 func (t watchedTransport) RoundTrip(r *http.Request) (*http.Response, error) {
-	if t.env.Watch || r.URL.Query().Has("follow") {
+	if t.env.Watch || t.env.untilStopped || r.URL.Query().Has("follow") {
 		defer t.watch(func() {
 			t.env.daemon.frozenWarning.Do(func() { t.warn("the daemon does not answer; still waiting. %s", t.remedy) })
 		})()

@@ -104,14 +104,18 @@ func TestUnansweredChangeMayTakeEffect(t *testing.T) {
 	})
 }
 
-func TestWatchWaitsForAFrozenDaemon(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		env := &Env{Err: io.Discard, Watch: true}
-		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
-		defer cancel()
-		_, err := api.NewClientWithTransport("", env.watched(slowDaemon{2 * time.Hour}, "bulkhead")).Status(ctx)
-		if ctx.Err() == nil {
-			t.Errorf("it gave up: %v", err)
-		}
-	})
+func TestLastingCommandsWaitForAFrozenDaemon(t *testing.T) {
+	for name, env := range map[string]*Env{
+		"--watch":         {Err: io.Discard, Watch: true},
+		"--follow and ui": {Err: io.Discard, untilStopped: true},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
+			defer cancel()
+			_, err := api.NewClientWithTransport("", env.watched(slowDaemon{2 * time.Hour}, "bulkhead")).Status(ctx)
+			if ctx.Err() == nil {
+				t.Errorf("%s gave up: %v", name, err)
+			}
+		})
+	}
 }
