@@ -194,9 +194,17 @@ func TestTeamAllowsUnderAClusterWideDefaultDeny(t *testing.T) {
 }
 
 func TestTeamAdmitsTheAgentsOfTheAPIServer(t *testing.T) {
+	t.Run("running", func(t *testing.T) { testTeamAdmitsAgent(t, true) })
+	t.Run("between two pods", func(t *testing.T) { testTeamAdmitsAgent(t, false) })
+}
+
+func testTeamAdmitsAgent(t *testing.T, runs bool) {
 	c := newCluster(t)
 	c.pod("shop/hook")
 	c.pod("kube-system/agent", "k8s-app=konnectivity-agent")
+	if !runs {
+		c.Index.Withdraw("kube-system/agent", identity.SourceCNI)
+	}
 	c.Index.SetService(identity.Service{Namespace: "default", Name: "kubernetes"}, &identity.KubeService{
 		Namespace: "default", Name: "kubernetes",
 		Endpoints: []identity.Endpoint{{Addr: netip.MustParseAddr("192.0.2.10"), Protocol: identity.TCP, Port: 443}},
