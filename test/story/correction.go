@@ -73,6 +73,14 @@ func (d difference) deniesLookup() bool {
 	return strings.HasSuffix(d.about, " lookup") && want.egress == yes && got.egress == no
 }
 
+// losesResolverPod reports whether the effect of a change also takes the port on which a pod serves DNS from its clients.
+func (d difference) losesResolverPod() bool {
+	change := d.added(".effect.changes")
+	peer, _ := change["peer"].(string)
+	lost, _ := change["loses"].(string)
+	return change["direction"] == "egress" && change["gains"] == nil && isService(peer) && strings.HasSuffix(lost, fmt.Sprint("/", resolverPodPort))
+}
+
 // raisesMode reports whether a service has a stricter mode than with the previous release.
 func (d difference) raisesMode() bool {
 	order := []string{"learn", "alert", "enforce"}

@@ -12,8 +12,10 @@ var corrections = []*correction{
 		since: "v0.9.0", commands: "Deny rules for `network: dns`",
 		result: "They also block queries straight to the pods behind a resolver's Service, which is where a socket load balancer sends all queries. " +
 			"To keep a client's DNS working, allow those pods in a policy of an earlier priority.",
-		leaves:   otherVerdicts,
-		explains: func(d difference) bool { return d.in("deny") && slices.Contains(d.current.args, "dns") },
+		leaves: otherVerdicts,
+		explains: func(d difference) bool {
+			return d.in("deny") && slices.Contains(d.current.args, "dns") && d.losesResolverPod()
+		},
 	},
 	{
 		since: "v0.9.0", commands: "verdicts, names of services",
@@ -100,8 +102,10 @@ var corrections = []*correction{
 		leaves: otherPolicies,
 		explains: func(d difference) bool {
 			narrows := d.in("protect") && len(d.current.servicesOf("try-narrow", "narrow")) > 0
-			isHandedOver := strings.Contains(d.current.stdout, "kind: NetworkPolicy") && strings.HasPrefix(d.subject, ".steps[]")
-			return narrows && d.current.isInKubernetes() && isHandedOver
+			if !narrows || !d.current.isInKubernetes() {
+				return false
+			}
+			return strings.HasPrefix(d.subject, ".steps[].policies") && strings.Contains(d.current.stdout, "kind: NetworkPolicy")
 		},
 	},
 	{

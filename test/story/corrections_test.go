@@ -1,6 +1,7 @@
 package story
 
 import (
+	"encoding/json"
 	"flag"
 	"os"
 	"regexp"
@@ -50,5 +51,35 @@ func TestPreviousReleaseIsKnown(t *testing.T) {
 	}
 	if name := string(previous[1]); !strings.HasPrefix(name, "v") && untagged[name] == "" {
 		t.Errorf("PREVIOUS is the commit %s; add it to untagged in release_names.go", name)
+	}
+}
+
+// A matcher that accepts more than its correction hides faults.
+func TestCorrectionsExplainNoPlantedFault(t *testing.T) {
+	const narrowing = `{"steps":[{"action":"narrow","services":["shop/db"],"policies":"kind: NetworkPolicy"}]}`
+	allowed, denied := verdict{egress: yes, ingress: yes, passes: yes}, verdict{egress: no, ingress: yes, passes: no}
+	faults := map[string]difference{
+		"an error":        {subject: ofExitCode, want: 0, got: exitError},
+		"a refusal":       {subject: ofExitCode, want: 0, got: exitRefused},
+		"an opening":      {subject: ofVerdict, about: "shop/web shop/db 5432", want: denied, got: allowed},
+		"an outage":       {subject: ofVerdict, about: "shop/web shop/db 5432", want: allowed, got: denied},
+		"lost packets":    {subject: ofPackets, about: "shop/web shop/db 5432", want: true, got: false},
+		"a lower mode":    {subject: ofMode, about: "shop/db", want: "enforce", got: "learn"},
+		"a missing field": {subject: ".steps[].services", want: []any{"shop/db"}},
+		"another loss":    {subject: ".effect.changes[]", got: object{"direction": "egress", "peer": "shop/db", "loses": "TCP/5432"}},
+	}
+
+	for _, line := range []string{"", "deny shop/web dns UDP/53", "protect -n shop", "policy apply -f policies", "alerts", "undo"} {
+		var typed typedCommand // an event has no command
+		if line != "" {
+			typed = inKubernetes(line, 0, narrowing, "enforce").commands[0]
+			must(json.Unmarshal([]byte(narrowing), typed.command))
+		}
+		for name, d := range faults {
+			d.step, d.previous, d.current = line, typed, typed
+			if c := find(corrections, func(c *correction) bool { return c.explains != nil && c.explains(d) }); c != nil {
+				t.Errorf("%q: %s counts as the correction %q", line, name, c.result)
+			}
+		}
 	}
 }

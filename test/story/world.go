@@ -266,12 +266,15 @@ func (w *world) startPod(s *service) error {
 	return nil
 }
 
+// resolverPodPort is the port to which the Service of a resolver sends its queries.
+const resolverPodPort = 5353
+
 // resolverPort is the port of a resolver in a container. In Kubernetes, a Service leads to it.
 func (w *world) resolverPort() uint16 {
 	if w.compose {
 		return dnsPort
 	}
-	return 5353
+	return resolverPodPort
 }
 
 // stopPods stops the oldest pods of a service, until keep are left.
