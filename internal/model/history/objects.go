@@ -99,10 +99,22 @@ func ObjectChangeOf(r api.RecordedChange) api.ObjectChange {
 			c.Modes = append(c.Modes, api.ModeEdit{ModeLabel: api.ModeLabel{Namespace: e.Namespace, Service: e.Name, Mode: e.After}, Before: e.Before})
 		case e.What != "" && e.What != "expired":
 			name := api.PolicyName{Kind: e.Kind, Namespace: e.Namespace, Name: e.Name}
-			c.Policies = append(c.Policies, api.PolicyEdit{PolicyName: name, Before: e.Before, Removed: e.What == "removed"})
+			c.Policies = appendEdit(c.Policies, api.PolicyEdit{PolicyName: name, Before: e.Before, Removed: e.What == "removed"})
 		}
 	}
 	return c
+}
+
+// appendEdit keeps one edit for each object. One that becomes a shadow, or ceases to be one, is recorded as a removal next
+// to a creation.
+func appendEdit(list []api.PolicyEdit, e api.PolicyEdit) []api.PolicyEdit {
+	if len(list) == 0 || list[len(list)-1].PolicyName != e.PolicyName {
+		return append(list, e)
+	}
+	last := &list[len(list)-1]
+	last.Before = cmp.Or(last.Before, e.Before)
+	last.Removed = last.Removed && e.Removed
+	return list
 }
 
 // changedNames lists the first few policies and modes that a generation changed.

@@ -32,3 +32,20 @@ func TestWithKept(t *testing.T) {
 		}
 	}
 }
+
+// The nodes agree on the number of a change by its edits, so a daemon must read the same ones that it saw before its restart.
+func TestRecordedPromotionIsOneEdit(t *testing.T) {
+	created := api.RecordedEdit{Name: "db", What: "created", After: "new"}
+	removed := api.RecordedEdit{Name: "db", What: "removed", Before: "old"}
+	other := api.RecordedEdit{Name: "web", What: "removed", Before: "web"}
+	want := []api.PolicyEdit{
+		{PolicyName: api.PolicyName{Name: "db"}, Before: "old"},
+		{PolicyName: api.PolicyName{Name: "web"}, Before: "web", Removed: true},
+	}
+
+	for _, edits := range [][]api.RecordedEdit{{created, removed, other}, {removed, created, other}} {
+		if got := ObjectChangeOf(api.RecordedChange{Edits: edits}).Policies; !slices.Equal(got, want) {
+			t.Errorf("%+v: got %+v, want %+v", edits, got, want)
+		}
+	}
+}
