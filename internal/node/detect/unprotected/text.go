@@ -44,11 +44,12 @@ func (w *Watcher) alertOf(ctx context.Context, s *state.State, e episode, group 
 		a.Reason = fmt.Sprintf("all other services of %s are enforced, but no policy restricts the new %s", e.Scope, namesOf(words, group))
 		a.Advice = "protect it: " + suggest(&a, protecting(words, group)) + "; if it is meant to be open, acknowledge this alert"
 	default:
-		a.Reason = w.describeLoss(s, words, group)
+		mismatches := w.mismatches(s, group)
+		a.Reason = w.describeLoss(s, words, group, mismatches)
 		list, label := w.restoring(ctx, s, words, group), "restore it: "
 		if slices.ContainsFunc(list, func(x advice.Advice) bool { return x.Purpose == advice.Protect }) {
 			label = "restore the missing policies from their source, or write new ones: "
-			if len(w.mismatches(s, group)) > 0 {
+			if len(mismatches) > 0 {
 				label = "restore the labels or the selectors in their source; to keep the new labels, write policies for them: "
 			}
 		}
@@ -79,7 +80,7 @@ func namesOf(words directory.Words, group []finding) string {
 }
 
 // describeLoss names what each service has lost, and the causes.
-func (w *Watcher) describeLoss(s *state.State, words directory.Words, group []finding) string {
+func (w *Watcher) describeLoss(s *state.State, words directory.Words, group []finding, mismatches []string) string {
 	var kinds, sentences, authors, policies, opening []string
 	byKind := map[string][]finding{}
 	for _, f := range group {
@@ -109,8 +110,8 @@ func (w *Watcher) describeLoss(s *state.State, words directory.Words, group []fi
 	if len(policies) > 0 {
 		sentences = append(sentences, "that came from "+count.List(ordered.Union(policies), maxNamed))
 	}
-	if list := w.mismatches(s, group); len(list) > 0 {
-		sentences = append(sentences, "the labels no longer match "+count.List(list, maxNamed))
+	if len(mismatches) > 0 {
+		sentences = append(sentences, "the labels no longer match "+count.List(mismatches, maxNamed))
 	}
 	if len(opening) > 0 {
 		sentences = append(sentences, "a rule of "+count.List(ordered.Union(opening), maxNamed)+" allows everything")

@@ -89,6 +89,8 @@ func scopeOf(s *state.State, sub subject) string {
 
 // follow lowers the records by what a command has taken, and notes any other change that takes something as a cause.
 func (w *Watcher) follow(c change) {
+	// The emergency switch only suspends protection, so whatever is lost meanwhile is reported once it is lifted.
+	c.before, c.after = withoutSwitch(c.before), withoutSwitch(c.after)
 	running := w.running(c.after, c.namespaces)
 
 	// The stored state of a daemon that has just started may be older than the records, so it must not raise them.
@@ -122,6 +124,13 @@ func (w *Watcher) follow(c change) {
 			l.add(c.cause)
 		}
 	}
+}
+
+func withoutSwitch(s *state.State) *state.State {
+	if s.Modes.Switch == nil {
+		return s
+	}
+	return s.With(s.Policies, s.Modes.Lifted())
 }
 
 // accept lowers a record.

@@ -283,6 +283,12 @@ func TestHarmlessEvents(t *testing.T) {
 			r.pass(time.Minute)
 			r.apply(api.ApplyRequest{Do: api.DoLift})
 		},
+		"a command under the switch": func(r *rig) {
+			r.apply(api.ApplyRequest{Mode: "learn", Services: []string{"*"}})
+			r.apply(api.ApplyRequest{Mode: "alert", Services: []string{"default/shop-db"}})
+			r.pass(time.Minute)
+			r.apply(api.ApplyRequest{Do: api.DoLift})
+		},
 		"a command for a stopped service": func(r *rig) {
 			r.end("shop/db")
 			r.apply(api.ApplyRequest{Mode: "alert", Services: []string{"default/shop-db"}})
@@ -298,6 +304,16 @@ func TestHarmlessEvents(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestLossUnderTheSwitch(t *testing.T) {
+	r := newCluster(t)
+	r.apply(api.ApplyRequest{Mode: "learn", Services: []string{"*"}})
+	r.label("shop", nil)
+	r.expect()
+
+	r.apply(api.ApplyRequest{Do: api.DoLift})
+	r.expect("high", "shop/db, shop/web lost mode enforce", "flux")
 }
 
 func TestLossDuringRestart(t *testing.T) {
