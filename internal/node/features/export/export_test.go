@@ -42,6 +42,7 @@ type rig struct {
 	status func(rows int) int
 	got    []string          // the client or the reason of each accepted row
 	ids    map[string]string // the same for all offered rows, by ID
+	marks  []mark
 
 	resource map[string]string // the attributes of the last OTLP request
 }
@@ -88,6 +89,13 @@ func (r *rig) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 	for _, line := range lines {
 		var row struct{ ID, Client, Reason, Status, Kind string }
 		r.check(json.Unmarshal(line, &row))
+		if stream := r.resource["service.namespace"]; stream != "" && stream != "bulkhead."+row.Kind {
+			r.t.Errorf("a row of the kind %s is in the stream %s", row.Kind, stream)
+		}
+		if row.Kind == markKind && status == http.StatusOK {
+			r.marks = append(r.marks, mark{})
+			r.check(json.Unmarshal(line, &r.marks[len(r.marks)-1]))
+		}
 		r.ids[row.ID] = cmp.Or(row.Client, row.Reason, row.Status, row.Kind)
 		if status == http.StatusOK {
 			r.got = append(r.got, r.ids[row.ID])
@@ -220,7 +228,12 @@ func TestLargeBatchIsSplit(t *testing.T) {
 }
 
 func TestLostRowsBecomeGaps(t *testing.T) {
-	r := newRig(t, sink.Webhook)
+	for _, kind := range []string{sink.Webhook, sink.OTLP} {
+		t.Run(kind, func(t *testing.T) { testLostRows(newRig(t, kind)) })
+	}
+}
+
+func testLostRows(r *rig) {
 	expire := func() { r.check(r.streams[0].RemoveBefore(r.now)) }
 	damageFirst := func(pattern string) {
 		files, _ := filepath.Glob(filepath.Join(r.env.Config.StateDir, "history", pattern))
@@ -257,4 +270,12 @@ func TestMarksFollowTheirRows(t *testing.T) {
 	r.sends(always(200), "exported")
 	r.written.Stopped = true
 	r.sends(always(200), "stopped stopped")
+
+	previous := r.written.Began
+	for i, m := range r.marks {
+		if m.Previous != previous.UnixMilli() {
+			t.Errorf("mark %d follows %v, want %v", i, time.UnixMilli(m.Previous).UTC(), previous)
+		}
+		previous = m.Time
+	}
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/alert/sink"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/learn/record"
+	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
 )
 
 // markKind is the kind of a mark, and the key of the last one among the positions.
@@ -21,6 +22,9 @@ type mark struct {
 	Node   string    `json:"node"`
 	Born   int64     `json:"born"`             // record.Progress.Born, in Unix milliseconds
 	Status string    `json:"status,omitempty"` // "stopped" for the last one of a daemon
+
+	// Previous is the time of the preceding mark, in Unix milliseconds. A store that lacks that one has lost rows.
+	Previous int64 `json:"previous"`
 }
 
 // sendMarks reports a progress whose rows are all delivered. The first call also marks the start of the history.
@@ -32,9 +36,12 @@ func (s *sender) sendMarks(ctx context.Context, p record.Progress) error {
 
 	var rows [][]byte
 	add := func(at time.Time, status string) {
-		m := mark{at, s.env.Config.Node, p.Born.UnixMilli(), status}
+		m := mark{at, s.env.Config.Node, p.Born.UnixMilli(), status, ordered.Later(previous, p.Began).UnixMilli()}
 		line, _ := json.Marshal(m) // it has only plain values
-		rows = append(rows, identified(line, fmt.Sprintf("%s/%s/%d-%d%s", m.Node, markKind, m.Born, at.UnixMilli(), status), markKind))
+
+		// The store keeps one row for each ID, and two marks of the same time can cover different periods.
+		id := fmt.Sprintf("%s/%s/%d-%d-%d%s", m.Node, markKind, m.Born, m.Previous, at.UnixMilli(), status)
+		rows = append(rows, identified(line, id, markKind))
 	}
 	if previous.Before(p.Began) {
 		add(p.Began, "")

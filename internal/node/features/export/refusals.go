@@ -31,7 +31,11 @@ func isSetupError(code int) bool {
 
 // deliver sends a batch, and returns the position after it, or an error if the batch must be sent again.
 func (s *sender) deliver(ctx context.Context, stream record.Stream, b batch) (position, error) {
-	refused, err := s.offer(ctx, stream.Name, b.rows)
+	name := stream.Name
+	if b.isGap {
+		name = api.RecordGaps
+	}
+	refused, err := s.offer(ctx, name, b.rows)
 	if err != nil || refused.rows == 0 {
 		return b.end, err
 	}

@@ -31,19 +31,24 @@ type batch struct {
 	rowfile.Span
 	rows [][]byte
 	end  position
+
+	// isGap is set if its only row stands for lost ones. That goes to the stream of gaps, because its present time would make
+	// the backlog of this stream too old for a receiver such as Loki.
+	isGap bool
 }
 
 // pending returns the rows of the next request. They are from one file, so old rows are refused without recent ones.
 func (x *Exporter) pending(stream record.Stream, p position) batch {
 	all := x.after(stream, p)
-	for size, last := 0, all; len(last.rows) > 0; {
+	for size, last := 0, all; len(last.rows) > 0 && !all.isGap; {
 		for _, row := range last.rows {
 			size += len(row)
 		}
 		if size >= requestSize {
 			break
 		}
-		if last = x.after(stream, all.end); len(last.rows) == 0 || last.end.File != all.end.File {
+		last = x.after(stream, all.end)
+		if len(last.rows) == 0 || last.isGap || last.end.File != all.end.File {
 			break
 		}
 		all.First, all.Last = ordered.Earlier(all.First, last.First), ordered.Later(all.Last, last.Last)
@@ -59,7 +64,7 @@ func (x *Exporter) after(stream record.Stream, p position) batch {
 	if removed := stream.RemovedUntil(); removed.Sub(p.Last) > time.Second {
 		g := api.Gap{Time: cmp.Or(p.Last, time.Unix(0, 0).UTC()), Last: removed, Reason: api.GapExpired}
 		row := x.gapRow(stream, fmt.Sprint("expired-", removed.Unix()), g)
-		return batch{rowfile.Span{First: g.Time, Last: g.Last}, [][]byte{row}, position{Cursor: p.Cursor, Last: removed}}
+		return batch{rowfile.Span{First: g.Time, Last: g.Last}, [][]byte{row}, position{Cursor: p.Cursor, Last: removed}, true}
 	}
 	if errors.Is(err, io.EOF) {
 		return batch{end: p}
@@ -68,6 +73,7 @@ func (x *Exporter) after(stream record.Stream, p position) batch {
 	b := batch{Span: chunk.Span, end: position{Cursor: chunk.Next, Last: ordered.Later(p.Last, chunk.Last)}}
 	if err != nil {
 		b.rows = [][]byte{x.gapRow(stream, chunk.ID, api.Gap{Time: chunk.First, Last: chunk.Last, Reason: api.GapDamaged})}
+		b.isGap = true
 		return b
 	}
 	for line := range bytes.Lines(chunk.Lines) {
