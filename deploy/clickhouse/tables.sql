@@ -4,6 +4,10 @@
 -- webhook: http://HOST:8123/?query=INSERT+INTO+bulkhead_input+FORMAT+CSV&format_csv_delimiter=%01
 -- flows: true
 --
+-- That URL writes to the database "default" as the user "default". For others, put USER:PASSWORD@ before the host, append
+-- &database=NAME, and keep the URL in a file that the sink names as file://PATH. That user needs INSERT and SELECT on
+-- bulkhead_input, and INSERT on bulkhead.
+--
 -- JSON never contains that delimiter, so each line arrives as one value, whatever fields it has.
 CREATE TABLE IF NOT EXISTS bulkhead_input (line String) ENGINE = Null;
 

@@ -12,42 +12,13 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
 )
 
-const (
-	// maxChanges replaces the limit of a query for changes, which are larger than other rows.
-	maxChanges = 200
-	// maxExports limits the histories that overlap one query. Further ones remain gaps.
-	maxExports = 100_000
-	// markEvery is the longest time between two marks of an exporter, which is that of history.interval.
-	markEvery = 30 * time.Minute
-)
+// maxChanges replaces the limit of a query for changes, which are larger than other rows.
+const maxChanges = 200
 
 // Answer is a page of stored rows.
 type Answer struct {
 	api.Records
 	Exports []Export // that overlap the period of the query
-}
-
-// Export is the part of one node's history that is complete in the store, by the marks that its exporter has sent.
-type Export struct {
-	Node        string
-	Born        time.Time // see record.Progress
-	First, Last time.Time
-	Stopped     bool // the daemon ended cleanly at Last
-}
-
-// Complete returns the period in which the store has all rows of a kind. A period of protection is written at its end,
-// or soon after the full hour.
-func (e Export) Complete(kind string) (first, last time.Time) {
-	if kind == api.RecordProtection && !e.Stopped {
-		return e.First, e.Last.Add(-time.Minute).Truncate(time.Hour)
-	}
-	return e.First, e.Last
-}
-
-// Tail returns the period in which a daemon that did not stop may have recorded rows that the store lacks.
-func (e Export) Tail(kind string, interval time.Duration) api.Gap {
-	_, complete := e.Complete(kind)
-	return api.Gap{Time: ordered.Later(complete, e.First), Last: e.Last.Add(interval), Node: e.Node, Reason: api.GapRemoved}
 }
 
 // Read returns a page with up to the filter's limit of rows. Only the first page has the stored gaps.
@@ -70,6 +41,11 @@ func (s *Store) Read(ctx context.Context, f *history.Filter, nodes Nodes) (out A
 		}
 		if err == nil && (f.Page.IsZero() || f.Kind == api.RecordProtection) {
 			out.Exports, err = s.exports(ctx, f, nodes.Only)
+		}
+		if err == nil && f.Page.IsZero() {
+			var holes []api.Gap
+			holes, err = s.holes(ctx, f, nodes, out.Exports)
+			out.Gaps = append(out.Gaps, holes...)
 		}
 		return err
 	})
@@ -133,32 +109,17 @@ func (s *Store) changesOf(ctx context.Context, calls []api.Flow) (out []api.Reco
 }
 
 func (s *Store) gaps(ctx context.Context, f *history.Filter, nodes Nodes) (out []api.Gap, err error) {
-	err = each(ctx, s, from(during(api.RecordGaps, f.Since, f.Until, nodes), nil), func(g api.Gap) {
-		if !f.Gap(&g) {
-			return
-		}
-		if out = append(out, g); len(out)%(4*history.MaxGaps) == 0 {
-			out = history.FoldGaps(out)
-		}
-	})
+	err = each(ctx, s, from(during(api.RecordGaps, f.Since, f.Until, nodes), nil), func(g api.Gap) { out = appendGap(out, f, g) })
 	return out, err
 }
 
-// exports summarizes the marks. The first one of a history is at its start, unless the table's retention has removed it.
-func (s *Store) exports(ctx context.Context, f *history.Filter, only string) (out []Export, err error) {
-	conditions := []string{"kind = 'exported'"}
-	if only != "" {
-		conditions = append(conditions, "node = "+data(only))
+// appendGap appends a gap that matches a filter, and keeps the list short.
+func appendGap(list []api.Gap, f *history.Filter, g api.Gap) []api.Gap {
+	if !f.Gap(&g) {
+		return list
 	}
-	sql := fmt.Sprintf("SELECT hex(node), born, min(lastMilli) AS earliest, max(lastMilli) AS latest, "+
-		"max(lastMilli * (status = 'stopped'))%s GROUP BY node, born HAVING latest >= %d AND earliest <= %d LIMIT %d",
-		from(conditions, nil), milli(f.Since.Add(-markEvery)), milli(f.Until), maxExports)
-	err = s.query(ctx, sql, func(line []byte) error {
-		var node string
-		var born, first, last, stopped int64
-		_, err := fmt.Sscanf(string(line), "%x\t%d\t%d\t%d\t%d", &node, &born, &first, &last, &stopped)
-		out = append(out, Export{node, time.UnixMilli(born).UTC(), time.UnixMilli(first).UTC(), time.UnixMilli(last).UTC(), stopped == last})
-		return err
-	})
-	return out, err
+	if list = append(list, g); len(list)%(4*history.MaxGaps) == 0 {
+		return history.FoldGaps(list)
+	}
+	return list
 }

@@ -1,6 +1,8 @@
 package historystore
 
 import (
+	"crypto/md5"
+	"encoding/binary"
 	"fmt"
 	"maps"
 	"math"
@@ -52,10 +54,17 @@ func during(kind string, since, until time.Time, nodes Nodes) []string {
 	}
 	if names := slices.Sorted(maps.Keys(nodes.Before)); len(names) > 0 {
 		limit := func(node string) string { return fmt.Sprint(milli(nodes.Before[node])) }
-		out = append(out, fmt.Sprintf("firstMilli < [%d, %s][indexOf([%s], node) + 1]",
-			int64(math.MaxInt64), joined(names, ", ", limit), joined(names, ", ", data[string])))
+		out = append(out, fmt.Sprintf("firstMilli < transform(halfMD5(node), [%s], [%s], %d)",
+			joined(names, ",", halfMD5), joined(names, ",", limit), int64(math.MaxInt64)))
 	}
 	return out
+}
+
+// halfMD5 computes the server's function of that name. The server looks such a hash up in constant time, and those of 7,000
+// members fit into its default max_query_size, however long their names are.
+func halfMD5(node string) string {
+	sum := md5.Sum([]byte(node))
+	return fmt.Sprint(binary.BigEndian.Uint64(sum[:]))
 }
 
 // narrowing returns conditions on small columns that every row of a filter meets.

@@ -5,9 +5,12 @@ package historystore
 import (
 	"bufio"
 	"context"
+	"crypto/tls"
 	"fmt"
 	"io"
 	"net/http"
+	"net/url"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -31,7 +34,6 @@ const (
 // Store is safe for concurrent use.
 type Store struct {
 	env     env.Env
-	client  *http.Client
 	timeout time.Duration
 	slowAt  atomic.Pointer[time.Time]
 }
@@ -41,10 +43,7 @@ func New(e env.Env) *Store {
 	if e.Config.History.Store == "" {
 		return nil
 	}
-	transport := http.DefaultTransport.(*http.Transport).Clone()
-	transport.DisableKeepAlives = true // queries are rare, and the server closes idle connections within seconds
-	noRedirect := func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
-	return &Store{env: e, client: &http.Client{Transport: transport, CheckRedirect: noRedirect}, timeout: timeout}
+	return &Store{env: e, timeout: timeout}
 }
 
 // guarded runs the queries for one page within the time limit, and reports a failure in the status.
@@ -86,7 +85,11 @@ func (s *Store) query(ctx context.Context, sql string, visit func(line []byte) e
 		return quote.Text(strings.TrimSpace(masked[:min(len(masked), maxQuoted)]))
 	}
 
-	response, err := s.client.Do(r)
+	client, err := s.clientFor(r.URL)
+	if err != nil {
+		return err
+	}
+	response, err := client.Do(r)
 	if err != nil {
 		return mask.Error(err)
 	}
@@ -100,11 +103,50 @@ func (s *Store) query(ctx context.Context, sql string, visit func(line []byte) e
 	lines.Buffer(nil, maxLine)
 	for lines.Scan() {
 		if visit(lines.Bytes()) != nil {
-			return fmt.Errorf("unexpected line in the result: %s", excerpt(lines.Bytes()))
+			return fmt.Errorf("unexpected line in the result: %s", excerpt(lateError(lines)))
 		}
 	}
 	if err := lines.Err(); err != nil {
 		return mask.Error(err)
 	}
 	return nil
+}
+
+// lateError returns the current line and the following ones, as far as an error quotes them. Since ClickHouse 25.11, the
+// message comes only after an empty line and a marker.
+func lateError(lines *bufio.Scanner) []byte {
+	text := slices.Clone(lines.Bytes())
+	for len(text) < maxQuoted && lines.Scan() {
+		text = append(append(text, ' '), lines.Bytes()...)
+	}
+	return text
+}
+
+// clientFor returns a client for one query. It trusts the caFile of the sink that exports to the same host, if that has one.
+func (s *Store) clientFor(store *url.URL) (*http.Client, error) {
+	transport := http.DefaultTransport.(*http.Transport).Clone()
+	transport.DisableKeepAlives = true // queries are rare, and the server closes idle connections within seconds
+	for _, c := range s.env.Config.Sinks {
+		if !c.Flows || c.CAFile == "" || hostOf(c.URL) != store.Hostname() {
+			continue
+		}
+		authorities, err := secret.Authorities(c.CAFile)
+		if err != nil {
+			return nil, err
+		}
+		transport.TLSClientConfig = &tls.Config{RootCAs: authorities}
+	}
+
+	noRedirect := func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
+	return &http.Client{Transport: transport, CheckRedirect: noRedirect}, nil
+}
+
+// hostOf returns the host of a sink's URL, or "". The sink reports why it has none.
+func hostOf(configured string) string {
+	resolved, _ := secret.Resolve(configured)
+	u, err := url.Parse(resolved)
+	if err != nil {
+		return ""
+	}
+	return u.Hostname()
 }

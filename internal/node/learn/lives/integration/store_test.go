@@ -21,6 +21,7 @@ import (
 type standIn struct {
 	mu      sync.Mutex
 	until   int
+	holes   [][2]int // periods without marks, in minutes
 	fail    func(http.ResponseWriter, *http.Request)
 	queries []string
 }
@@ -35,6 +36,10 @@ func (s *standIn) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case s.fail != nil:
 		s.fail(w, r)
 	case strings.Contains(sql, fmt.Sprintf("node = unhex('%x')", "b")):
+	case strings.Contains(sql, "'previous'"):
+		for _, hole := range s.holes {
+			fmt.Fprintf(w, "%X\t%d\t%d\t%d\n", "a", minute(-1).UnixMilli(), minute(hole[0]).UnixMilli(), minute(hole[1]).UnixMilli())
+		}
 	case strings.Contains(sql, "'exported'"):
 		born := minute(-1).UnixMilli()
 		fmt.Fprintf(w, "%X\t%d\t%d\t%d\t0\n", "a", born, born, minute(s.until).UnixMilli())
@@ -66,6 +71,10 @@ func TestStoreAnswersTheGap(t *testing.T) {
 	c.at(20).reports("b", "shop/db", "0-20 enforced", "2-3 shop/report x7", "7-10 a removed")
 	store.set(func() { store.until = 10 })
 	c.reports("b", "shop/db", "0-20 enforced", "2-3 shop/report x7")
+
+	// Only the time between two marks is a hole. The protection of its whole hour may have been written in it.
+	store.set(func() { store.holes = [][2]int{{-30, -1}, {4, 6}, {10, 80}} })
+	c.reports("b", "shop/db", "0-6 unknown", "6-20 enforced", "2-3 shop/report x7", "0-6 a restored")
 
 	// An earlier command line asks the removed node itself.
 	on := func(node string, q api.RecordQuery) (api.Records, error) {
