@@ -1,5 +1,5 @@
 # Bulkhead, and an application with its policies, for Argo CD. Set REGISTRY, VERSION and your Git repository, and
-# add the health checks of argocd-health.yaml.
+# add the health checks of argocd-health.yaml. If an older Argo CD refuses the field retry.refresh, remove it.
 apiVersion: v1
 kind: Secret # without it, Argo CD does not take the address for an OCI registry
 metadata:

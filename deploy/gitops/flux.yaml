@@ -19,6 +19,7 @@ kind: HelmRelease
 metadata: {name: bulkhead, namespace: bulkhead-system}
 spec:
   interval: 1h
+  timeout: 30m # the daemons are replaced in turns, which can exceed the default of five minutes
   chartRef: {kind: OCIRepository, name: bulkhead}
   values:
     image: {repository: REGISTRY/bulkhead}

@@ -40,7 +40,9 @@ var All = []Profile{
 	{"", "Talos 1.12", "6.18", "socket", read},
 	{"flatcar", "Flatcar 3815", "6.1", "persist,destroy,socket", simulated},
 	{"", "RHEL 9.2", "5.14", "persist,destroy", read},
-	{"", "Oracle UEK 8, WSL2, Raspberry Pi OS", "", "destroy", read},
+	{"", "Oracle UEK 8", "", "destroy", read},
+	{"", "WSL2", "", "destroy,socket,fwd", read},
+	{"", "Raspberry Pi OS", "", "destroy,udpdiag", read},
 	{"", "Photon 5, Mariner 2", "6.1, 5.15", "persist,netdev,bridge,objref,destroy", simulated},
 	{"", "Debian 11, Amazon Linux 2", "5.10", "cookie,owner,persist,egress", booted + " (Debian)"},
 }
