@@ -241,7 +241,7 @@ func (p *player) execute(words ...string) *command {
 // executeWith is like execute, but adjust chooses the format, and may replace the input and the output.
 func (p *player) executeWith(words []string, adjust func(*exec.Cmd)) *command {
 	c := parseCommand(words)
-	ctx, cancel := context.WithTimeout(context.Background(), 2*patience)
+	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
 
 	var stdout, stderr bytes.Buffer
@@ -258,7 +258,6 @@ func (p *player) executeWith(words []string, adjust func(*exec.Cmd)) *command {
 	}
 	machine.enter(cmd.Start)
 	p.watchWrites(c, cmd)
-	must(ctx.Err())
 	c.ended = time.Now()
 	p.counts[commandCPU] += milliseconds(cmd.ProcessState)
 
@@ -268,7 +267,8 @@ func (p *player) executeWith(words []string, adjust func(*exec.Cmd)) *command {
 	return c
 }
 
-// watchWrites waits for the end of a command, and observes the state after each of its writes.
+// watchWrites waits for the end of a command, and observes the state after each of its writes. The command is held
+// meanwhile, so the time limit applies to each pause between them.
 func (p *player) watchWrites(c *command, cmd *exec.Cmd) {
 	ended := make(chan struct{})
 	go func() {
@@ -294,6 +294,8 @@ func (p *player) watchWrites(c *command, cmd *exec.Cmd) {
 			do()
 		case <-ended:
 			return
+		case <-time.After(2 * patience):
+			must(fmt.Errorf("%q has neither ended nor written anything for %v", cmd.Args, 2*patience))
 		}
 	}
 }
