@@ -63,12 +63,13 @@ func withAdoptable(workloads []api.Workload, unprotected []api.Unprotected) []ap
 
 // unseenStarts returns the containers of Docker whose start was not seen.
 func unseenStarts(workloads []api.Workload) (list []restart.Container) {
+	var checker restart.Checker
 	for _, w := range workloads {
 		if w.StartSeen || w.Restart == "" {
 			continue
 		}
 		c := restart.Container{Engine: restart.Docker, Name: w.Name, Labels: w.Labels, Restart: w.Restart}
-		if restart.Reproducible(w.Recreation) {
+		if checker.Reproducible(w.Recreation) {
 			c.Recreation = w.Recreation
 		}
 		list = append(list, c)

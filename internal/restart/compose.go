@@ -16,6 +16,7 @@ const (
 	composeProject   = "com.docker.compose.project"
 	composeService   = "com.docker.compose.service"
 	composeOneOff    = "com.docker.compose.oneoff"
+	composeHash      = "com.docker.compose.config-hash"
 	composeVersion   = "com.docker.compose.version"
 	composeDirectory = "com.docker.compose.project.working_dir"
 	composeFiles     = "com.docker.compose.project.config_files"
@@ -74,14 +75,21 @@ func invocation(r *api.Recreation) string {
 	if isCompose1(r) { // it is no plugin of docker, and names containers differently
 		command = "docker-compose"
 	}
-	command += " -p " + quote.Shell(r.Project) + " --project-directory " + quote.Shell(r.Directory)
-	for _, file := range r.EnvFiles {
-		command += " --env-file " + quote.Shell(file)
-	}
-	for _, file := range r.Files {
-		command += " -f " + quote.Shell(file)
+	for _, word := range projectFlags(r, r.Files) {
+		command += " " + quote.Shell(word)
 	}
 	return command
+}
+
+func projectFlags(r *api.Recreation, files []string) []string {
+	flags := []string{"-p", r.Project, "--project-directory", r.Directory}
+	for _, file := range r.EnvFiles {
+		flags = append(flags, "--env-file", file)
+	}
+	for _, file := range files {
+		flags = append(flags, "-f", file)
+	}
+	return flags
 }
 
 func isCompose1(r *api.Recreation) bool { return strings.HasPrefix(r.Version, "1.") }

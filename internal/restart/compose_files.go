@@ -23,11 +23,12 @@ func HasFiles(r *api.Recreation) bool {
 // in a way that Compose does not order, or that Docker's list of containers does not show.
 const unsafeSettings = `\b(include|extends)["']?:|[\s"'\[]~[/:]|\b(network_mode|pid|ipc)["']?:\s*["']?container:|\b(pid|ipc)["']?:\s*["']?service:`
 
-// Reproducible reports whether the command of a recreation, which may be nil, is safe to run unread. That needs files that
-// take nothing from the shell: Compose does not record the variables with which a project was started.
+// Reproducible reports whether the command of a recreation, which may be nil, is safe to run unread. Compose does not record
+// the variables with which a project was started. If the files use any, it must therefore confirm that their present values
+// describe the running containers.
 //
 // The CNI plugin links no YAML parser, so this reads lines. In doubt it returns false, and the advice is a restart.
-func Reproducible(r *api.Recreation) bool {
+func (c *Checker) Reproducible(r *api.Recreation) bool {
 	if !HasFiles(r) || isCompose1(r) { // on a current Docker, that stops the container and then crashes
 		return false
 	}
@@ -50,15 +51,39 @@ func Reproducible(r *api.Recreation) bool {
 			return false // the files have changed
 		}
 	}
+	if regexp.MustCompile(unsafeSettings).MatchString(text) {
+		return false
+	}
+
+	needsShell := takesFromShell(lines)
 	for _, path := range envFiles(lines) {
 		if !filepath.IsAbs(path) {
 			path = filepath.Join(r.Directory, path)
 		}
-		if !isLiteral(path) {
-			return false
+		needsShell = needsShell || !isLiteral(path)
+	}
+	return !needsShell || hasLiteralResources(lines) && c.isUnchanged(r)
+}
+
+func takesFromShell(lines []string) bool {
+	return usesVariable(strings.Join(lines, "\n")) || len(passedThrough(lines)) > 0
+}
+
+// hasLiteralResources reports whether the volumes, networks, secrets and configs of a project take nothing from the shell.
+// The hash of a service does not cover them.
+func hasLiteralResources(lines []string) bool {
+	var resources []string
+	isResource := true
+	for _, line := range lines {
+		if key, _ := splitEntry(line); depth(line) == 0 {
+			isResource = key != "services" && key != "name" && !strings.HasPrefix(key, "x-")
+		}
+		if isResource {
+			resources = append(resources, line)
 		}
 	}
-	return !regexp.MustCompile(unsafeSettings).MatchString(text) && !usesVariable(text) && len(passedThrough(lines)) == 0
+	mayHaveAlias := strings.Contains(strings.Join(resources, "\n"), "*")
+	return !mayHaveAlias && !takesFromShell(resources)
 }
 
 // passedThrough returns the entries without a value below the key "environment", which Compose takes from the shell. It

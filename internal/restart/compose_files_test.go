@@ -8,6 +8,7 @@ import (
 )
 
 func TestReproducible(t *testing.T) {
+	t.Setenv("PATH", "") // so Compose confirms nothing
 	const env = "# secrets\nexport TAG=1\nKEY='a$b'\nURL=http://$HOST\n"
 	const app = "services:\n  app:\n    "
 	for text, want := range map[string]bool{
@@ -52,13 +53,13 @@ func TestReproducible(t *testing.T) {
 			}
 		}
 		r := &api.Recreation{Directory: dir, Files: []string{dir + "/c.yaml"}, Replicas: map[string]int{"app": 1}}
-		if got := Reproducible(r); got != want {
+		if got := new(Checker).Reproducible(r); got != want {
 			t.Errorf("%s: got %t", text, got)
 		}
-		if old := (api.Recreation{Directory: dir, Files: r.Files, Replicas: r.Replicas, Version: "1.29.2"}); Reproducible(&old) {
+		if old := (api.Recreation{Directory: dir, Files: r.Files, Replicas: r.Replicas, Version: "1.29.2"}); new(Checker).Reproducible(&old) {
 			t.Errorf("%s: reproducible with Compose 1", text)
 		}
-		if r.EnvFiles = []string{dir + "/gone.env"}; Reproducible(r) {
+		if r.EnvFiles = []string{dir + "/gone.env"}; new(Checker).Reproducible(r) {
 			t.Errorf("%s: reproducible without its env file", text)
 		}
 	}

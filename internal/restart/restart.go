@@ -2,7 +2,7 @@
 //
 // A restart keeps a container's files, so it hides what only a first start does, such as downloading libraries. The advice
 // is therefore to replace the container, but only through a manager that has its whole specification: Kubernetes, Swarm,
-// Nomad, systemd, or Compose with files that need nothing from the user's shell. A guessed command could lose settings
+// Nomad, systemd, or Compose with variables whose values have not changed. A guessed command could lose settings
 // or data.
 package restart
 
@@ -33,7 +33,7 @@ type Container struct {
 	Sharers   []string // the containers that use its network; see [Host.Sharers]
 
 	Restart    string          // the result of [Command] on its own host, if that is known
-	Recreation *api.Recreation // if set, it must be [Reproducible]
+	Recreation *api.Recreation // if set, it must be safe; see [Checker.Reproducible]
 
 	Controller string // the name of a pod's controller, if all of its pods are to be restarted
 	Operated   bool   // an operator owns the pod directly

@@ -41,6 +41,7 @@ type run struct {
 	changed  bool          // a step was applied after the last measurement
 
 	staleFolder bool // applying the output directory would revert changes of the active policies
+	recreations restart.Checker
 
 	// These become parts of the result.
 	changes      []*Change
@@ -222,7 +223,7 @@ func (r *run) load(ctx context.Context, assess bool) (err error) {
 		return err
 	}
 	r.Facts.UseWordsOf(r.env.Platform())
-	r.Facts.CheckRecreations(restart.Reproducible)
+	r.Facts.CheckRecreations(r.recreations.Reproducible)
 	if r.Facts.Emergency && assess {
 		return errEmergency
 	}
