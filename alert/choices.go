@@ -28,7 +28,7 @@ func (a *Alert) addAdvice(list ...advice.Advice) {
 
 // offered returns the edges that the suggested commands decide.
 func (d *Details) offered() []Edge {
-	return slices.DeleteFunc(d.decidable(), func(e Edge) bool { return e.DeniedByRule || e.NameMissed })
+	return slices.DeleteFunc(d.decidable(), func(e Edge) bool { return e.DeniedByRule || e.NameMissed || e.OnlyProgram() })
 }
 
 // Choices returns the subjects for each command that would allow or deny the alert. Each choice has one client, because

@@ -36,6 +36,7 @@ type Case struct {
 	NodeCall   bool          // an unusual call that only the built-in rule for the node allows
 	SharedWith string        // the allowed name whose address let this denied name pass
 	Process    *flow.Process // the process that opened the connection; nil if not looked up
+	Held       bool          // review holds the call, because that process was not in the image
 	Until      string        // the policy or mode change that denied the connection, and the command that undoes it
 	Change     string        // that change without the command
 	Worked     time.Time     // when the edge was first seen, if earlier connections on it were answered; otherwise zero
@@ -80,6 +81,7 @@ type Judge struct {
 //   - a connection that policy denies, even if mode alert let it through;
 //   - a new connection that a locked baseline lacks, unless the other end denies it, or a policy allows it and its
 //     program is the image's;
+//   - any other connection of a program that was not in the image;
 //   - a new outside host of a service that rarely calls one.
 //
 // Attempts at many closed or denied ports become a port-scan alert instead.
@@ -113,6 +115,9 @@ func (j *Judge) Judge(c Case) *Alert {
 	case r.Event != flow.NewConnection:
 		return nil
 	case c.Outcome() != policy.Allow:
+		if isForeign(c.Process) && r.Direction == policy.Egress { // the server's node may not see the program
+			return j.finish(denied(&c))
+		}
 		return nil // the end that denies the connection reports it
 	case !c.Known && (!c.allowed() || isForeign(c.Process)):
 		a := j.finish(newEdge(&c))
@@ -120,6 +125,8 @@ func (j *Judge) Judge(c Case) *Alert {
 			return scan
 		}
 		return j.attemptLocked(&c, a)
+	case isForeign(c.Process):
+		return j.finish(foreignCall(&c))
 	case c.NodeCall:
 		return j.finish(nodeCall(&c))
 	case c.NewHost:

@@ -1,17 +1,65 @@
 package alert
 
 import (
+	"fmt"
 	"slices"
 
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/advice"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/program"
+	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
 // A container's files come from its image, so a call by any other program is a sign of an attack.
 
 func isForeign(p *flow.Process) bool { return p != nil && p.NotInImage != "" }
+
+// foreignCall returns the alert for a connection that is unusual only because of its program. It does not suggest denying
+// the call, which would also cut off the programs of the image.
+func foreignCall(c *Case) Alert {
+	a, k := connection(c)
+	a.Kind = NewEdge
+	a.Severity = High
+	a.Reason = fmt.Sprintf("%s called %s and was let through", a.Client.name(), a.target(k))
+	a.Advice = programAdvice
+	if c.Held {
+		a.Reason += "; the call is held back while learning"
+		a.Advice = "allow or deny the held calls: " + a.Suggest(command.Review(a.Client.service()), advice.Inspect)
+	}
+	return a
+}
+
+const programAdvice = "check the program; a rule against its calls would also block the service's own programs"
+
+// programRemedy returns the remedy of an alert in which only such connections are left to decide.
+func (a *Alert) programRemedy() remedy {
+	if first := a.firstRemedy(a.ID); onlyPrograms(a.Details.Edges) && !first.allow {
+		return first
+	}
+	return remedy{intro: programAdvice}
+}
+
+// OnlyProgram reports whether nothing is unusual about the call, except that its program was not in the image.
+func (e Edge) OnlyProgram() bool {
+	isUsual := e.Known && e.Verdict == policy.Allow
+	return isUsual && isForeign(e.Process)
+}
+
+// onlyPrograms reports whether there are edges, and [Edge.OnlyProgram] holds for all.
+func onlyPrograms(edges []Edge) bool {
+	return len(edges) > 0 && !slices.ContainsFunc(edges, func(e Edge) bool { return !e.OnlyProgram() })
+}
+
+// isOtherProgram reports whether e is about a program that an acknowledged alert has not shown for that call.
+func (a *Alert) isOtherProgram(e Edge) bool {
+	if !e.OnlyProgram() || !a.acknowledged() {
+		return false
+	}
+	return !slices.ContainsFunc(a.Details.Edges, func(o Edge) bool {
+		return e.same(o) && isForeign(o.Process) && o.Process.Command == e.Process.Command
+	})
+}
 
 // withProgram returns an event with the severity and the subject that its program calls for.
 func (a Alert) withProgram() Alert {

@@ -7,7 +7,10 @@ import (
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/flow"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/advice"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/program"
+	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
 // A dropped program that repeats an ordinary call must not vanish in the alert for that call, even an acknowledged one.
@@ -34,5 +37,66 @@ func TestDroppedProgramEscalates(t *testing.T) {
 	}
 	if got := a.Only("shop/db:TCP/80").Details; len(got.Edges) != 1 || len(got.Changes) > 0 {
 		t.Errorf("the call selects %+v", got)
+	}
+}
+
+// allowedCall returns the case of a dropped program on a call that web has learned and may make.
+func allowedCall(t *testing.T, at time.Time, command string, port uint16) Case {
+	view := shop(t)
+	allow := policy.SideDecision{Verdict: policy.Allow, Isolated: true}
+	return Case{
+		Record: flow.Record{Time: at, Event: flow.NewConnection, Direction: policy.Egress,
+			Protocol: identity.TCP, Port: port, Verdict: policy.Allow},
+		Client:     view.Peer(view.Workload("id-web-1").Addrs[0]),
+		Server:     view.Peer(view.Workload("id-db-1").Addrs[0]),
+		Decision:   policy.Decision{Verdict: policy.Allow, Egress: allow, Ingress: allow},
+		ClientMode: policy.Enforce,
+		ServerMode: policy.Enforce,
+		Known:      true,
+		Process:    &flow.Process{Command: command, NotInImage: program.Written},
+	}
+}
+
+func TestDroppedProgramOnAllowedCall(t *testing.T) {
+	d := newDenials()
+	call := func(command string, port uint16) (open []Alert) {
+		d.Add(*new(Judge).Judge(allowedCall(t, d.now, command, port)), policy.Egress)
+		d.now = d.now.Add(time.Hour)
+		d.Due()
+		return slices.DeleteFunc(d.List(), func(a Alert) bool { return !a.Details.Acked.IsZero() })
+	}
+	d.Add(*new(Judge).Judge(allowedCall(t, d.now, "/tmp/x", 5433)), policy.Egress)
+	a := call("/tmp/x", 5432)[0]
+	var purposes []advice.Purpose
+	for _, x := range a.Details.Advice {
+		purposes = append(purposes, x.Purpose)
+	}
+	if a.Severity != High || !slices.Equal(purposes, []advice.Purpose{advice.Record, advice.Quarantine}) {
+		t.Errorf("got a %s alert with the advice %v, want a high one that decides no call", a.Severity, a.Details.Advice)
+	}
+	if want := "shop/web makes 2 calls: let through; the program was not in the image"; a.Title != want {
+		t.Errorf("got the title %q, want %q", a.Title, want)
+	}
+
+	// An acknowledgement covers the program that it has shown, and no other.
+	for _, next := range []string{"/tmp/y", "/tmp/z"} {
+		d.Ack(a.ID)
+		if open := call(a.Client.Process.Command, 5432); len(open) > 0 {
+			t.Fatalf("got %+v for an acknowledged program, want no open alert", open)
+		}
+		open := call(next, 5432)
+		if len(open) != 1 || open[0].ID == a.ID || open[0].Client.Process.Command != next {
+			t.Fatalf("got %+v, want a new alert for %s", open, next)
+		}
+		a = open[0]
+	}
+}
+
+// A server on another node reports its denial without the program.
+func TestDroppedProgramThatItsServerDenies(t *testing.T) {
+	c := allowedCall(t, morning, "/tmp/x", 22)
+	c.Decision.Verdict, c.Decision.Ingress.Verdict = policy.Deny, policy.Deny
+	if a := new(Judge).Judge(c); a == nil || a.Kind != DeniedBy || a.Verdict != policy.Deny || a.Client.Process != c.Process {
+		t.Errorf("got %+v, want a denial with the program", a)
 	}
 }

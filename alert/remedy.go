@@ -87,6 +87,8 @@ func (a *Alert) currentRemedy() remedy {
 	anyRuled := slices.ContainsFunc(a.Details.current(), func(e Edge) bool { return e.DeniedByRule })
 	noneOffered := len(edges) > 0 && currentEdges == 0
 	switch {
+	case onlyPrograms(a.Details.decidable()):
+		return a.programRemedy()
 	case noneOffered && !anyRuled:
 		return remedy{intro: missedNameAdvice}
 	case noneOffered && len(edges) == 1 && fix == "" && !a.firstRemedy(a.ID).allow: // that advice names the rule

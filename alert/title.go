@@ -40,7 +40,7 @@ func TitleOf(a *Alert) string {
 		return a.Reason
 	case edgeCount > 1 && a.Client.Service == "world":
 		return fmt.Sprintf("world → %s, %d ports: %s", a.Server.service(), edgeCount, outcome)
-	case edgeCount > 1 && a.OnlyQuarantined():
+	case edgeCount > 1 && (a.OnlyQuarantined() || slices.ContainsFunc(current, Edge.OnlyProgram)):
 		return fmt.Sprintf("%s makes %d calls: %s", client, edgeCount, outcome)
 	case edgeCount > 1 && slices.ContainsFunc(current, func(e Edge) bool { return e.Known || e.Until != "" }):
 		return fmt.Sprintf("%s makes %d calls that policy denies: %s", client, edgeCount, outcome)

@@ -285,7 +285,7 @@ func (e *Edge) merge(o *Edge, lim Limits) {
 		e.Decision = o.Decision
 	}
 	e.Addrs.merge(o.Addrs, lim.Workloads)
-	if e.Process.Command == "" {
+	if o.Process.replaces(e.Process) {
 		e.Process = o.Process
 	}
 	if e.Application.Name == "" {

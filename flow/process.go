@@ -43,11 +43,20 @@ func (p Process) String() string {
 	return strings.Join(parts, ", ")
 }
 
-// OpenedBy records the process that opened an edge, unless one is already known.
+// replaces reports whether an edge keeps p instead of its known process.
+func (p Process) replaces(known Process) bool {
+	if known.NotInImage != "" {
+		return false
+	}
+	return known.Command == "" || p.NotInImage != ""
+}
+
+// OpenedBy records the process that opened an edge, unless one is already known. The first program that was not in the
+// image replaces any other.
 func (g *Graph) OpenedBy(k Key, p Process) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if n := g.findLocked(k); n != nil && n.Process.Command == "" && n.Process != p {
+	if n := g.findLocked(k); n != nil && p.replaces(n.Process) && n.Process != p {
 		n.Process = p
 		if p.NotInImage != "" {
 			g.news++

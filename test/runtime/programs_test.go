@@ -3,6 +3,7 @@ package runtime
 import (
 	"encoding/json"
 	"fmt"
+	"maps"
 	"net"
 	"os"
 	"os/exec"
@@ -91,6 +92,96 @@ func TestProgramsUnderDocker(t *testing.T) {
 	d.mustBulkhead("undo", "--yes")
 	d.wantNextProgram(9994, "written")
 }
+
+// The image's own program makes each call first, so the kernel does not log that of the dropped one.
+func TestProgramsOnAllowedCalls(t *testing.T) {
+	t.Parallel()
+	d := newDocker(t)
+	d.serveWorld(9997)
+	const session = "nc 192.0.2.1 9997"
+	const dropped = "cp /bin/busybox /tmp/; sleep 1000 | /tmp/busybox " + session
+	start := func(name, script string, flags ...string) {
+		d.docker(slices.Concat([]string{"run", "-d", "--name", name, "--label", "app=" + name}, flags, []string{"bb:1", "/bin/sh", "-c", script})...)
+	}
+	awaitSessions := func(name string, n int) {
+		d.eventually("the sessions of "+name, func() error {
+			if out := d.docker("exec", name, "busybox", "netstat", "-tn"); strings.Count(out, "ESTABLISHED") != n {
+				return fmt.Errorf("sockets: %s", out)
+			}
+			return nil
+		})
+	}
+	for _, name := range []string{"older", "web", "learner", "shared"} {
+		d.mustBulkhead("mode", "default/"+name, "learn")
+	}
+	d.stopDaemon()
+	start("older", dropped)
+	awaitSessions("older", 1)
+	d.startDaemon()
+	d.wantProgram("default/older", "written")
+
+	// The host upgrades a program that it shares as a file, in a read-only folder and in a writable one.
+	tools := d.path("tools")
+	upgrade := func() {
+		d.run("sh", "-c", `mkdir -p "$0" && cp "$(command -v busybox)" "$0/new" && mv "$0/new" "$0/busybox"`, tools)
+	}
+	upgrade()
+	start("shared", "sleep 1000", "-v", tools+"/busybox:/file/busybox", "-v", tools+":/ro:ro", "-v", tools+":/rw")
+	d.wantRules("shared")
+	callFrom := func(folders ...string) {
+		for _, folder := range folders {
+			d.docker("exec", "-d", "shared", "sh", "-c", "sleep 1000 | "+folder+"/busybox "+session)
+		}
+	}
+	callFrom("/file", "/ro", "/rw")
+	awaitSessions("shared", 3)
+	upgrade()
+	callFrom("/file", "/ro")
+	awaitSessions("shared", 5)
+
+	for _, name := range []string{"web", "learner"} {
+		start(name, "sleep 1000")
+		d.wantRules(name)
+		d.docker("exec", "-d", name, "sh", "-c", "sleep 1000 | "+session)
+		awaitSessions(name, 1)
+	}
+	d.mustBulkhead("policy", "apply", "-f", d.write("web.yaml", webMayCallWorld))
+	d.mustBulkhead("mode", "default/web", "enforce", "--yes")
+	for _, name := range []string{"web", "learner"} {
+		d.docker("exec", "-d", name, "sh", "-c", dropped)
+	}
+	a := d.wantProgram("default/web", "written")
+	d.wantProgram("default/learner", "written")
+	awaitSessions("web", 2)
+	if out, _ := d.bulkhead("alerts", "show", a.ID); strings.Contains(out, "bulkhead deny") || !strings.Contains(out, "bulkhead quarantine") {
+		t.Errorf("got the following, want a quarantine as advice, and no denial of a call that the service needs:\n%s", out)
+	}
+
+	out, _ := d.bulkhead("graph", "-o", "json")
+	var graph api.Graph
+	_ = json.Unmarshal([]byte(out), &graph) // the error below shows the output
+	verdicts := map[string]string{}
+	for _, e := range graph.Edges {
+		verdicts[strings.TrimPrefix(e.Client, "default/")] = e.Verdict
+	}
+	want := map[string]string{"older": api.VerdictHeld, "learner": api.VerdictHeld, "web": api.VerdictAllow, "shared": api.VerdictOpen}
+	if !maps.Equal(verdicts, want) {
+		t.Errorf("got %v, want %v; the graph: %s", verdicts, want, out)
+	}
+	if out, _ := d.bulkhead("alerts", "-o", "json"); strings.Contains(out, "default/shared") {
+		t.Errorf("an upgrade on the host raised an alert: %s", out)
+	}
+}
+
+const webMayCallWorld = `apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata: {name: web, namespace: default}
+spec:
+  podSelector: {matchLabels: {app: web}}
+  policyTypes: [Egress]
+  egress:
+  - to: [{ipBlock: {cidr: 192.0.2.0/24}}]
+`
 
 func (d *docker) mustBulkhead(args ...string) {
 	d.t.Helper()

@@ -92,6 +92,8 @@ func title(p cli.Platform, al *alert.Alert) string {
 		text += " " + blocked(al) + " by a quarantine from calling " + target
 	case blocked(al) != "":
 		text += " " + blocked(al) + " from calling " + target
+	case slices.ContainsFunc(calls, alert.Edge.OnlyProgram):
+		text += " called " + target + " with a program that was not in the image"
 	case al.Kind == alert.NewEdge:
 		text += " called " + target + ", which is new"
 	default:

@@ -147,6 +147,8 @@ func noteOf(al *alert.Alert, e alert.Edge) string {
 		return "blocked by a quarantine"
 	case e.DeniedByRule:
 		return "a Deny rule matches it, so no command below allows it"
+	case e.OnlyProgram():
+		return "this call is allowed, but its program was not in the image"
 	case e.NameMissed:
 		return "its lookup may have been missed while the daemon was down; restart the client instead of allowing it"
 	case blocked(al) != "" && e.Verdict != policy.Deny:

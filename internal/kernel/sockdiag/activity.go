@@ -7,18 +7,22 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/netlink"
 )
 
-// Activity describes how much a TCP connection has been used.
+// Activity describes how much a TCP connection has been used, and by whom.
 type Activity struct {
 	// Exchanges estimates the number of request-response pairs. It counts the data segments in the direction that has
 	// fewer, so that one large transfer does not count as many exchanges.
 	Exchanges uint64
 	Idle      time.Duration // time since the peer last sent data or an acknowledgment
+
+	Inode, UID uint32 // see [Conn.Owner]
 }
 
 // Established calls f for each established TCP connection.
 func (d *Conn) Established(f func(Socket, Activity)) error {
 	return d.dumpTCP("connections", 1<<tcpEstablished, func(body []byte) {
-		f(readSocket(body), readActivity(body))
+		a := readActivity(body)
+		a.Inode, a.UID = readOwner(body)
+		f(readSocket(body), a)
 	})
 }
 

@@ -240,12 +240,13 @@ func (d *Conn) Waiting(f func(protocol uint8, local netip.AddrPort)) error {
 //
 // Source: inet_diag_get_exact in net/ipv4/inet_diag.c, udp_dump_one in net/ipv4/udp_diag.c.
 func (d *Conn) Owner(protocol uint8, own, peer netip.AddrPort) (inode, uid uint32, err error) {
-	err = d.find(protocol, own, peer, func(b []byte) {
-		const uidOffset, inodeOffset = 64, 68 // in struct inet_diag_msg
-		uid = binary.NativeEndian.Uint32(b[uidOffset:])
-		inode = binary.NativeEndian.Uint32(b[inodeOffset:])
-	})
+	err = d.find(protocol, own, peer, func(b []byte) { inode, uid = readOwner(b) })
 	return inode, uid, err
+}
+
+func readOwner(b []byte) (inode, uid uint32) {
+	const uidOffset, inodeOffset = 64, 68 // in struct inet_diag_msg
+	return binary.NativeEndian.Uint32(b[inodeOffset:]), binary.NativeEndian.Uint32(b[uidOffset:])
 }
 
 // Connection reports whether there is a TCP connection that has received its peer's SYN, and whether the peer has

@@ -31,9 +31,31 @@ type OpenConnection struct {
 
 // OpenConnections lists the TCP connections of a network namespace with others, each peer and port once.
 func OpenConnections(path string) ([]OpenConnection, error) {
+	var out []OpenConnection
+	var limitErr error
+	position := map[OpenConnection]int{} // in out
+	err := eachOpen(path, func(c OpenConnection, a sockdiag.Activity) {
+		switch i, known := position[c]; {
+		case known:
+			out[i].Exchanges += a.Exchanges
+			out[i].Idle = min(out[i].Idle, a.Idle)
+		case len(out) == maxOpen:
+			limitErr = ErrTooMany
+		default:
+			position[c] = len(out)
+			c.Exchanges = a.Exchanges
+			c.Idle = a.Idle
+			out = append(out, c)
+		}
+	})
+	return out, errors.Join(err, limitErr)
+}
+
+// eachOpen calls f for each established TCP socket of a network namespace whose peer is outside of it.
+func eachOpen(path string, f func(OpenConnection, sockdiag.Activity)) error {
 	conn, err := OpenDiag(path)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	defer conn.Close()
 	listening := map[uint16]bool{}
@@ -42,25 +64,12 @@ func OpenConnections(path string) ([]OpenConnection, error) {
 			listening[local.Port()] = true
 		}
 	})
-	var out []OpenConnection
-	position := map[OpenConnection]int{} // in out
 	err = conn.Established(func(s sockdiag.Socket, a sockdiag.Activity) {
-		c := orient(s, listening)
-		switch i, known := position[c]; {
-		case s.Remote.Addr().IsLoopback() || c.Client == c.Server: // it stays inside the namespace
-		case known:
-			out[i].Exchanges += a.Exchanges
-			out[i].Idle = min(out[i].Idle, a.Idle)
-		case len(out) == maxOpen:
-			listErr = ErrTooMany
-		default:
-			position[c] = len(out)
-			c.Exchanges = a.Exchanges
-			c.Idle = a.Idle
-			out = append(out, c)
+		if c := orient(s, listening); !s.Remote.Addr().IsLoopback() && c.Client != c.Server {
+			f(c, a)
 		}
 	})
-	return out, errors.Join(err, listErr)
+	return errors.Join(err, listErr)
 }
 
 // orient determines which end opened a connection. A server may have closed its listener, during a graceful

@@ -1,8 +1,6 @@
 package procinfo
 
 import (
-	"bufio"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -17,23 +15,11 @@ type overlay struct {
 
 // rootOverlay reads a file in the format of proc_pid_mountinfo(5). It returns nil unless the root is an overlay.
 func rootOverlay(mountinfo string) *overlay {
-	f, err := os.Open(mountinfo)
-	if err != nil {
+	root := findMount(mountinfo, func(m mount) bool { return m.point == "/" })
+	if root.kind != "overlay" {
 		return nil
 	}
-	defer f.Close()
-	for lines := bufio.NewScanner(f); lines.Scan(); {
-		mount, source, _ := strings.Cut(lines.Text(), " - ")
-		where, what := strings.Fields(mount), strings.Fields(source)
-		if len(where) < 5 || where[4] != "/" {
-			continue
-		}
-		if len(what) < 3 || what[0] != "overlay" {
-			return nil
-		}
-		return parseOverlay(what[2])
-	}
-	return nil
+	return parseOverlay(root.options)
 }
 
 // parseOverlay reads the options of a mount.

@@ -4,30 +4,25 @@ package procinfo
 import (
 	"errors"
 	"fmt"
+	"iter"
 	"net/netip"
 	"os"
 	"regexp"
-	"runtime"
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"time"
 
 	"golang.org/x/sys/unix"
 
 	"github.com/bulkhead-firewall/bulkhead/firewall"
 	"github.com/bulkhead-firewall/bulkhead/flow"
-	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
 	"github.com/bulkhead-firewall/bulkhead/runtimes"
 )
 
 const (
-	// processShare limits process lookups to 1/processShare of a CPU, with bursts up to processBurst.
+	// processShare limits process lookups to 1/processShare of a CPU.
 	processShare = 20
-	processBurst = 4 * time.Second
-	// processTime limits the CPU time of one search.
-	processTime = 50 * time.Millisecond
 	// processText limits the bytes of text taken from a process.
 	processText = 200
 	// maxPasswd limits the bytes that are read from a container's /etc/passwd.
@@ -35,10 +30,7 @@ const (
 )
 
 // Finder finds the process that opened a connection, using sock_diag and /proc.
-type Finder struct {
-	mu        sync.Mutex
-	busyUntil time.Time // the end of the pause that limits the CPU share of searches
-}
+type Finder struct{ budget budget }
 
 // Of finds the process whose socket matches one of the records. It returns nil if the CPU budget is used up.
 func (p *Finder) Of(netns string, records []flow.Record) *flow.Process {
@@ -82,21 +74,9 @@ func (p *Finder) NotInImage(netns string, records []flow.Record) *flow.Process {
 }
 
 // withinBudget calls search with the CPU time of its thread at which it must give up, unless the budget is used up.
-func (p *Finder) withinBudget(search func(end time.Duration) *flow.Process) *flow.Process {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	began := time.Now()
-	if p.busyUntil.Sub(began) > processBurst {
-		return nil
-	}
-	runtime.LockOSThread()
-	defer runtime.UnlockOSThread()
-	startTime := threadTime()
-	defer func() {
-		pause := processShare * (threadTime() - startTime)
-		p.busyUntil = ordered.Later(p.busyUntil, began).Add(pause)
-	}()
-	return search(startTime + processTime)
+func (p *Finder) withinBudget(search func(end time.Duration) *flow.Process) (found *flow.Process) {
+	p.budget.spend(processShare, func(end time.Duration) { found = search(end) })
+	return found
 }
 
 func processOf(netns string, records []flow.Record, end time.Duration) *flow.Process {
@@ -118,67 +98,79 @@ func processOf(netns string, records []flow.Record, end time.Duration) *flow.Pro
 	return describeProcess(pid, uid)
 }
 
-// threadTime returns the CPU time of the calling thread.
-func threadTime() time.Duration {
-	var ts unix.Timespec
-	if unix.ClockGettime(unix.CLOCK_THREAD_CPUTIME_ID, &ts) != nil {
-		return 0
-	}
-	return time.Duration(ts.Nano())
-}
-
 // socketOwner finds the process in a network namespace that has a socket. It returns zero if there is none or the CPU
 // budget is used up.
 func socketOwner(netns string, inode uint32, end time.Duration) int {
-	var st unix.Stat_t
-	if unix.Stat(netns, &st) != nil {
+	inside := networkAt(netns)
+	if inside == "" {
 		return 0
 	}
-	proc, err := os.Open("/proc")
-	if err != nil {
-		return 0
-	}
-	defer proc.Close()
-	names, err := proc.Readdirnames(-1)
-	if err != nil {
-		return 0
-	}
-	inside := fmt.Sprintf("net:[%d]", st.Ino)
-	socket := socketLink(inode)
-	for _, name := range names { // search the oldest process first, because its children may have inherited the socket
-		pid, err := strconv.Atoi(name)
-		if err != nil {
-			continue
-		}
+	for _, pid := range processIDs() { // search the oldest process first, because its children may have inherited the socket
 		if threadTime() > end {
 			return 0
 		}
-		link, err := os.Readlink("/proc/" + name + "/ns/net")
-		if err == nil && link == inside && hasSocket(name, socket, end) {
+		if networkOf(pid) == inside && hasSocket(pid, socketLink(inode), end) {
 			return pid
 		}
 	}
 	return 0
 }
 
-func hasSocket(pid, socket string, end time.Duration) bool {
-	dir, err := os.Open("/proc/" + pid + "/fd")
+// processIDs lists the processes of the node in ascending order, as far as they can be read.
+func processIDs() (pids []int) {
+	proc, err := os.Open("/proc")
 	if err != nil {
-		return false
+		return nil
 	}
-	defer dir.Close()
-	for threadTime() <= end {
-		fds, err := dir.Readdirnames(256)
-		for _, fd := range fds {
-			if link, err := os.Readlink("/proc/" + pid + "/fd/" + fd); err == nil && link == socket {
-				return true
-			}
+	defer proc.Close()
+	names, _ := proc.Readdirnames(-1)
+	for _, name := range names {
+		if pid, err := strconv.Atoi(name); err == nil {
+			pids = append(pids, pid)
 		}
-		if err != nil { // the end of the list
-			return false
+	}
+	return pids
+}
+
+// networkAt is like networkOf for the path of a namespace.
+func networkAt(netns string) string {
+	var st unix.Stat_t
+	if unix.Stat(netns, &st) != nil {
+		return ""
+	}
+	return fmt.Sprintf("net:[%d]", st.Ino)
+}
+
+func hasSocket(pid int, socket string, end time.Duration) bool {
+	for link := range descriptors(pid, end) {
+		if link == socket {
+			return true
 		}
 	}
 	return false
+}
+
+// descriptors yields the links of the file descriptors of a process, until the CPU time of the thread reaches end.
+func descriptors(pid int, end time.Duration) iter.Seq[string] {
+	return func(yield func(string) bool) {
+		path := fmt.Sprintf("/proc/%d/fd/", pid)
+		dir, err := os.Open(path)
+		if err != nil {
+			return
+		}
+		defer dir.Close()
+		for threadTime() <= end {
+			fds, err := dir.Readdirnames(256)
+			for _, fd := range fds {
+				if link, err := os.Readlink(path + fd); err == nil && !yield(link) {
+					return
+				}
+			}
+			if err != nil { // the end of the list
+				return
+			}
+		}
+	}
 }
 
 // describeProcess names a process. It never includes arguments that could be secrets.

@@ -14,17 +14,12 @@ import (
 
 // notInImage returns why the executable of a process cannot be that of its image, or "" if nothing shows that. end is the
 // CPU time of the thread at which it gives up.
-//
-// The time of a file's last change of status is no evidence, because an entrypoint's chown sets it. The time of its last
-// modification is not enough, because tar, wget and "docker cp" keep an earlier one. The time of its birth covers those.
 func notInImage(pid int, end time.Duration) string {
 	at := fmt.Sprintf("/proc/%d/", pid)
-	path, _ := os.Readlink(at + "exe") // if the process has ended, so does the next step
-	if strings.HasSuffix(path, " (deleted)") {
-		if strings.HasPrefix(path, "/memfd:") {
-			return program.InMemory
-		}
-		return program.Deleted
+	link, _ := os.Readlink(at + "exe") // if the process has ended, so does the next step
+	path, deleted := strings.CutSuffix(link, " (deleted)")
+	if deleted && strings.HasPrefix(path, "/memfd:") {
+		return program.InMemory
 	}
 	exe, found := statFile(unix.AT_FDCWD, at+"exe")
 	root, rootFound := statFile(unix.AT_FDCWD, at+"root")
@@ -32,16 +27,43 @@ func notInImage(pid int, end time.Duration) string {
 		return ""
 	}
 
+	var volume mount // zero if the executable is on the root file system
+	if exe.mount != root.mount {
+		volume = findMount(at+"mountinfo", func(m mount) bool { return m.id == exe.mount })
+	}
+
+	// An upgrade on the host deletes the programs that it shares with a container, so only their age is evidence.
+	isFileMount := volume.point == path
+	mayBeShared := isFileMount || volume.kind != "" && volume.kind != "tmpfs"
+	switch {
+	case volume.readOnly: // the container cannot have changed it
+		return ""
+	case deleted && !mayBeShared:
+		return program.Deleted
+	case !isWritten(pid, path, exe, root, end):
+		return ""
+	case deleted:
+		return program.Deleted
+	}
+	return program.Written
+}
+
+// isWritten reports whether the executable of a process was written after its container started.
+//
+// The time of a file's last change of status is no evidence, because an entrypoint's chown sets it. The time of its last
+// modification is not enough, because tar, wget and "docker cp" keep an earlier one. The time of its birth covers those.
+func isWritten(pid int, path string, exe, root file, end time.Duration) bool {
 	var layers *overlay // nil unless the executable is on an overlay at the root
 	if exe.mount == root.mount {
-		layers = rootOverlay(at + "mountinfo")
+		layers = rootOverlay(fmt.Sprintf("/proc/%d/mountinfo", pid))
 	}
 
 	// The top layer is as old as the container, and keeps its files when the container is restarted.
 	started := root.born
 	if node, _ := statFile(unix.AT_FDCWD, "/proc/1/root"); layers == nil || started.IsZero() || node.device == root.device {
+		var found bool
 		if started, found = containerStart(pid, end); !found {
-			return ""
+			return false
 		}
 	}
 
@@ -52,10 +74,7 @@ func notInImage(pid int, end time.Duration) string {
 		isCopy, known := layers.hasBelow(path, exe)
 		written = !isCopy && (known || modified)
 	}
-	if written {
-		return program.Written
-	}
-	return ""
+	return written
 }
 
 // file is a part of the result of statx(2).
@@ -89,19 +108,14 @@ const tick = 10 * time.Millisecond
 func containerStart(pid int, end time.Duration) (started time.Time, found bool) {
 	network, container := networkOf(pid), containerIDOf(pid)
 	oldest, found := startOf(pid)
-	proc, err := os.Open("/proc")
-	if !found || err != nil {
+	if !found {
 		return started, false
 	}
-	defer proc.Close()
-	names, _ := proc.Readdirnames(-1) // an incomplete list errs towards a later start, and so towards no finding
-
-	for _, name := range names {
-		other, err := strconv.Atoi(name)
+	for _, other := range processIDs() { // an incomplete list errs towards a later start, and so towards no finding
 		if threadTime() > end {
 			break
 		}
-		if err != nil || networkOf(other) != network {
+		if networkOf(other) != network {
 			continue
 		}
 		if start, runs := startOf(other); runs && start < oldest && containerIDOf(other) == container {

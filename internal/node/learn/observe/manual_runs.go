@@ -41,7 +41,8 @@ func (ob *Observer) reportCase(c *alert.Case, conn policy.Connection) {
 }
 
 // mayBeAdvisedRun reports whether a connection that passed comes from a pod that claims to be the manual
-// first run of a CronJob. Refused connections, Deny rules and metadata addresses are always reported.
+// first run of a CronJob. Refused connections, Deny rules, metadata addresses and programs that were not in the image are
+// always reported.
 func (ob *Observer) mayBeAdvisedRun(c *alert.Case) bool {
 	w := c.Client.Workload
 	passed := c.Record.Event == flow.NewConnection && c.Outcome() != policy.Deny
@@ -55,7 +56,7 @@ func (ob *Observer) mayBeAdvisedRun(c *alert.Case) bool {
 	since := ob.history.Load().services[w.Service].since
 	firstRun := since.IsZero() || since.After(w.Since.Add(-startPeriod))
 	refused := c.Server.Kind == identity.Pod && !c.Answered
-	return firstRun && !refused && !flow.IsMetadata(c.Sighting.Key.Server)
+	return firstRun && !refused && !isForeign(c.Process) && !flow.IsMetadata(c.Sighting.Key.Server)
 }
 
 // routineManualRuns checks the queued connections until ctx ends. It reports each one, unless its pod really is a run

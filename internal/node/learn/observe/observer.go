@@ -62,6 +62,7 @@ type Observer struct {
 	manualRuns      chan *manualRun
 	processes       procinfo.Finder
 	repeaters       procinfo.Finder // has its own CPU budget, so that repeats cannot use up that of new calls
+	foreign         foreignPrograms
 	volumes         volumes
 	achieved        *ledger.Table[achieved] // nil on a single node
 	flows           feed.Feed[api.Flow]
@@ -143,6 +144,7 @@ func New(e env.Env, desired *desired.State, setup *netsetup.Baseline, dp *datapl
 		dataplane:  dp,
 		dirty:      routine.NewFlusher(),
 		manualRuns: make(chan *manualRun, maxManualRuns),
+		foreign:    foreignPrograms{wake: make(chan struct{}, 1), current: map[programCall]bool{}},
 	}
 	ob.Store = learned.New(learned.Options{
 		Log:        e.Log,
@@ -173,6 +175,7 @@ func (ob *Observer) Run(ctx context.Context) {
 		ob.routineAchieved,
 		ob.routineRelearn,
 		ob.routineManualRuns,
+		ob.routinePrograms,
 		func(ctx context.Context) { _ = routine.Every(ctx, time.Second, ob.FollowClock) })
 }
 

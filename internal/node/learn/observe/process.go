@@ -6,37 +6,72 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/routine"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/program"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// findProcess returns the client process of a new, unfamiliar or denied connection, and adds it to the edge. It runs
-// immediately because many processes are short-lived.
+// findProcess returns the client process of a new, unfamiliar or denied connection, and adds it to the edge. For other
+// connections it returns only a program that was not in the image. It runs immediately because many processes are short-lived.
 func (ob *Observer) findProcess(c *Call, l *Lesson) *flow.Process {
 	r := &c.Record
 	tcpOrUDP := r.Protocol == identity.TCP || r.Protocol == identity.UDP
 	hasSocket := tcpOrUDP && r.Sensor == flow.InNamespace
 	alerts := l.Unfamiliar || l.Kind == flow.Denied || r.Verdict != policy.Allow
-	if r.Late || !hasSocket || !(alerts || l.Sighting.New) {
-		return nil
+	if r.Activity > 0 && r.Direction == policy.Egress { // the connection was open before its workload was adopted
+		routine.Wake(ob.foreign.wake)
 	}
-	if r.Repeat {
+	switch {
+	case r.Late || !hasSocket:
+		return nil
+	case !alerts && !l.Sighting.New:
+		return ob.findForeignCaller(c, l)
+	case r.Repeat:
 		return ob.findRepeater(c, l)
 	}
 
 	var process *flow.Process
 	if w := ob.dataplane.OfPeer(c.Client); w != nil && r.ClientPort != 0 {
 		process = ob.processes.Of(w.Record().NetNS, dialled(c.view, r))
-		if process != nil && process.NotInImage != "" && ob.setup.AcceptsPrograms(l.Sighting.Key.Client.Service) {
+		if isForeign(process) && ob.setup.AcceptsPrograms(l.Sighting.Key.Client.Service) {
 			process.NotInImage = ""
 		}
 	} else if c.Client.Kind == identity.Node && c.Server.Workload != nil && alerts {
 		process = ob.processes.OnNode(dialled(c.view, r), publishedAs(c.Server.Workload, r), c.view.NodeAddrs)
 	}
 	if process != nil {
-		for _, k := range append([]flow.Key{l.Sighting.Key}, l.Sighting.More...) {
-			ob.Graph.OpenedBy(k, *process)
+		ob.openedBy(l.Sighting, process)
+	}
+	return process
+}
+
+// openedBy adds a process to the edges of a call. Review holds them if its program was not in the image, so after
+// learning such a program does not replace the one that the edge has.
+func (ob *Observer) openedBy(s flow.Sighting, p *flow.Process) {
+	for _, k := range append([]flow.Key{s.Key}, s.More...) {
+		if !isForeign(p) || ob.learns(k.Client.Service) || !ob.hasProcess(k) {
+			ob.Graph.OpenedBy(k, *p)
 		}
+	}
+	ob.markDirty()
+}
+
+func (ob *Observer) hasProcess(k flow.Key) bool {
+	e, _ := ob.Graph.Edge(k) // an unknown one has none
+	return e.Process.Command != ""
+}
+
+// findForeignCaller returns the process of a known and allowed call, if its program was not in the image. After learning, the
+// edge stays as it is, because the service needs its rule.
+func (ob *Observer) findForeignCaller(c *Call, l *Lesson) *flow.Process {
+	service := l.Sighting.Key.Client.Service
+	atClient := c.Record.Direction == policy.Egress && c.reporter != nil
+	if !atClient || c.Record.ClientPort == 0 || ob.setup.AcceptsPrograms(service) {
+		return nil
+	}
+	process := ob.foreign.Caller(c.reporter.Record().NetNS, &c.Record)
+	if process != nil && ob.learns(service) {
+		ob.openedBy(l.Sighting, process)
 	}
 	return process
 }

@@ -27,6 +27,9 @@ func (ob *Observer) report(e *Event, findings Findings) {
 	if e.Kind == flow.Usage {
 		return
 	}
+	if isForeign(e.Process) {
+		ob.foreign.note(e.Process, &e.Record)
+	}
 	c := ob.caseOf(e, findings)
 	if !ob.openMissed(&c) && e.ends != retryToEnded && !refusedByProxy(e.view, &c) {
 		ob.reportCase(&c, e.Connection())
@@ -92,6 +95,7 @@ func (ob *Observer) caseOf(e *Event, findings Findings) alert.Case {
 	c := e.Case()
 	c.NewHost = findings.NewHost
 	c.NodeCall = findings.NodeCall
+	c.Held = ob.holdsForProgram(e)
 	c.Answer = e.reply == lateReply || e.reply == strayReply
 	c.Elsewhere = e.reply == strayReply
 	if e.Kind == flow.Spoof {

@@ -58,8 +58,7 @@ func (ob *Observer) alertHeldLocked() {
 	}
 }
 
-// heldAlerts returns an alert for each client workload. It describes the first of its held edges, and counts all. That of
-// a program that was not in the image precedes the others.
+// heldAlerts returns an alert for each client workload. It describes the first of its held edges, and counts all.
 func (ob *Observer) heldAlerts(held []flow.Edge) map[flow.Member]*alert.Alert {
 	alerts := map[flow.Member]*alert.Alert{}
 	words := directory.WordsOf(ob.index.View())
@@ -69,19 +68,13 @@ func (ob *Observer) heldAlerts(held []flow.Edge) map[flow.Member]*alert.Alert {
 			continue
 		}
 		a := ob.alertFor(alerts, e.Clients.Items[0].What, e.Client.Service)
-		if isForeign := e.Process.NotInImage != ""; a.Count == 0 || isForeign && a.Client.Process == nil {
-			if isForeign {
-				a.Client.Process = &e.Process
-			}
+		if a.Count == 0 {
 			a.Server = alert.Party{Service: e.Server.String(), Addr: e.Server.Addr}
 			a.Protocol = e.Protocol
 			a.Port = e.Port
 			a.First = e.First
-			a.Reason = fmt.Sprintf("%s → %s %s is held back while learning",
-				words.End(e.Client.String()), words.End(e.Server.String()), flow.PortName(e.Protocol, e.Port))
-			if !isForeign { // otherwise the alert derives the reason from the process
-				a.Reason += ": " + e.Held
-			}
+			a.Reason = fmt.Sprintf("%s → %s %s is held back while learning: %s",
+				words.End(e.Client.String()), words.End(e.Server.String()), flow.PortName(e.Protocol, e.Port), e.Held)
 		}
 		a.Count++
 		a.Last = ordered.Later(a.Last, e.Last)
@@ -131,6 +124,9 @@ func (ob *Observer) stillHeld(list []flow.Edge) (held, later []flow.Edge) {
 		current := byKey[e.Key]
 		if current == nil || !current.Waits() {
 			continue
+		}
+		if isForeign(&current.Process) {
+			continue // its alert was raised already, and names the replica that runs the program
 		}
 		serverSilent := current.Server.Kind == identity.Pod && current.AtServer == (flow.Tally{})
 		if serverSilent && ob.now().Sub(e.First) < heldServerWait {
