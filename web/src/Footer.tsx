@@ -3,32 +3,33 @@
 import { useRef } from 'preact/hooks';
 import type { Edge } from './api';
 import { marks, type Mark } from './Map';
-import type { Line } from './model';
 import { clock } from './text';
 
 interface Props {
-  lines: Line[];
-  markOf: (l: Line) => Mark;
+  here: ReadonlySet<Mark>; // the marks of the map
+  off: ReadonlySet<Mark>;
+  onSwitch: (m: Mark) => void;
   edges: Edge[];
   until?: number;
   onUntil: (t: number | undefined) => void;
 }
 
-export function Footer({ lines, markOf, edges, until, onUntil }: Props) {
-  const here = new Set(lines.map(markOf));
+export function Footer({ here, off, onSwitch, edges, until, onUntil }: Props) {
   const first = useRef(0);
   first.current = edges.reduce((t, e) => Math.min(t, Date.parse(e.first)), Date.now());
   const span = Date.now() - first.current;
   return (
     <footer>
       <ul class="legend" aria-label="Legend">
-        {(Object.keys(marks) as (keyof typeof marks)[]).filter((m) => here.has(m)).map((m) => (
+        {(Object.keys(marks) as (keyof typeof marks)[]).filter((m) => here.has(m) || off.has(m)).map((m) => (
           <li key={m}>
-            <svg width="34" height="16" aria-hidden="true" class={'wire ' + (m || 'unknown')}>
-              <path class="line" d="M1 8H26" stroke-width="2" />
-              <path class="tip" d="M33 8l-9 -4.5v9z" />
-            </svg>
-            {marks[m].sign && <b class={'state ' + m}>{marks[m].sign}</b>} {marks[m].word}
+            <button role="switch" aria-checked={!off.has(m)} title="Show or hide these lines" onClick={() => onSwitch(m)}>
+              <svg width="34" height="16" aria-hidden="true" class={'wire ' + (m || 'unknown')}>
+                <path class="line" d="M1 8H26" stroke-width="2" />
+                <path class="tip" d="M33 8l-9 -4.5v9z" />
+              </svg>
+              {marks[m].sign && <b class={'state ' + m}>{marks[m].sign}</b>} {marks[m].word}
+            </button>
           </li>
         ))}
       </ul>

@@ -2,10 +2,12 @@
 
 import type { ComponentChildren } from 'preact';
 import { useEffect, useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks';
+import type { Edge } from './api';
 import { readable, zoomToFit } from './arrange';
 import { badges } from './cardSize';
 import type { Place, Point, Size } from './layout';
-import { isNamespace, type Card, type Group, type Line, type State } from './model';
+import { isNamespace, partOf, stateOf, worst, type Card, type Group, type Line, type State } from './model';
+import { withOverlay } from './overlay';
 import type { Drawing } from './scene';
 import { maxLineWidth, placeSigns, type Sign } from './signs';
 import { State as StateLabel } from './State';
@@ -40,6 +42,8 @@ interface Props {
   drawing: Drawing;
   room: Size;
   selection: Selection;
+  overview: boolean; // all of the map is in view, however small its names become
+  off: ReadonlySet<Mark>; // the entries of the legend that are switched off
   markOf: (l: Line) => Mark;
   alertsOf: (card: Card) => number;
   breaksIn: (card: Card) => number;
@@ -53,11 +57,14 @@ interface Props {
 }
 
 export function ServiceMap(p: Props) {
-  const { picture, scene } = p.drawing;
+  const { picture, scene: arranged } = p.drawing;
+  const overlay = [...picture.cards, ...picture.lines].filter((x) => x.overlay).map((x) => x.id).sort().join('\n');
+  const scene = useMemo(() => withOverlay(arranged, picture), [arranged, overlay]);
+  const lines = picture.lines.flatMap((l) => switchedOn(l, p.markOf, p.off));
   const frame = useRef<HTMLDivElement>(null);
   const visible = useSize(frame) ?? p.room;
   const opened = picture.boxes.map((g) => g.id).sort().join();
-  const zoom = useZoom(frame, scene, visible, leastZoom(0.97 * zoomToFit(p.room, visible)), opened);
+  const zoom = useZoom(frame, scene, visible, p.overview ? 0 : leastZoom(0.97 * zoomToFit(p.room, visible)), opened);
   const all = useMemo(() => [...picture.lines, ...picture.hidden], [picture]);
   const near = useMemo(() => neighbours(all, p.selection), [all, p.selection.card, p.selection.line]);
   const [pointed, setPointed] = useState<string>(); // the card under the pointer, or with the keyboard's focus
@@ -68,7 +75,7 @@ export function ServiceMap(p: Props) {
     if (l.from === pointed || l.to === pointed) return ' traced';
     return (near && !near.has(l.id)) || p.faded(l) ? ' faded' : '';
   };
-  const signed = picture.lines.filter((l) => marks[p.markOf(l)].sign).map((l) => l.id);
+  const signed = lines.filter((l) => marks[p.markOf(l)].sign).map((l) => l.id);
   const signs = useMemo(() => placeSigns(scene, signed), [scene, signed.join('\n')]);
   const drag = useDrag(frame, p.onClear);
   useEffect(() => {
@@ -95,12 +102,12 @@ export function ServiceMap(p: Props) {
       class="map" ref={frame} {...drag} tabIndex={0} role="region" aria-label="Service map" aria-busy={p.drawing.busy}
       onPointerOver={point} onFocusIn={point} onFocusOut={() => setPointed(undefined)}
     >
-      <div class={picture.lines.length > crowded ? 'canvas crowded' : 'canvas'} style={{ width: scene.w + 'px', height: scene.h + 'px', zoom: zoom.value }}>
+      <div class={lines.length > crowded ? 'canvas crowded' : 'canvas'} style={{ width: scene.w + 'px', height: scene.h + 'px', zoom: zoom.value }}>
         {picture.boxes.map((g) => (
           <GroupBox key={g.id} group={g} place={scene.boxes.get(g.id)!} onFold={p.onFold} onNamespace={p.onNamespace} />
         ))}
         <svg width={scene.w} height={scene.h} aria-hidden="true">
-          {picture.lines.map((l) => (
+          {lines.map((l) => (
             <Wire
               key={l.id}
               line={l}
@@ -120,6 +127,7 @@ export function ServiceMap(p: Props) {
             place={scene.cards.get(c.id)!}
             alerts={p.alertsOf(c)}
             breaks={p.breaksIn(c)}
+            denials={c.denials.filter((e) => !p.off.has(stateOf(e)))}
             selected={p.selection.card === c.id}
             faded={near !== undefined && !near.has(c.id)}
             peer={c.id !== pointed && (peers?.has(c.id) ?? false)}
@@ -154,6 +162,7 @@ interface CardProps {
   place: Place;
   alerts: number;
   breaks: number; // edges inside the card that a preview would break
+  denials: Edge[];
   selected: boolean;
   faded: boolean;
   flat: boolean; // it has one line of text
@@ -161,7 +170,7 @@ interface CardProps {
   onPick: (c: Card) => void;
 }
 
-function CardButton({ card: c, place, alerts, breaks, selected, faded, peer, flat, onPick }: CardProps) {
+function CardButton({ card: c, place, alerts, breaks, denials, selected, faded, peer, flat, onPick }: CardProps) {
   const { shown, more } = badges(c, place.w);
   const uses = (names: string[]) => `Also connects with ${names.map(named).join(', ')}`;
   return (
@@ -180,6 +189,7 @@ function CardButton({ card: c, place, alerts, breaks, selected, faded, peer, fla
         {c.kind === 'namespace' && <Amount n={`${c.services}`} says={count(c.services, isNamespace(c.id) ? 'service' : 'host')} />}
       </span>
       {breaks > 0 && <span class="badge bad inner">× {breaks} would break</span>}
+      {denials.length > 0 && <Denials edges={denials} />}
       {alerts > 0 && <span class="badge bad" title={count(alerts, 'alert')} aria-label={count(alerts, 'alert')}>▲ {alerts}</span>}
       <span class="facts">
         <StateLabel step={c.step} mode={c.mode} />
@@ -192,6 +202,20 @@ function CardButton({ card: c, place, alerts, breaks, selected, faded, peer, fla
       </span>
     </button>
   );
+}
+
+/** Denials is the mark of a client whose denied calls have no lines. */
+function Denials({ edges }: { edges: Edge[] }) {
+  const state = edges.map(stateOf).reduce(worst);
+  const servers = count(new Set(edges.map((e) => e.server)).size, 'server');
+  const says = `Calls to ${servers}: ${marks[state].word}`;
+  return <span class={`badge bad denials ${state}`} role="img" title={says} aria-label={says}>{marks[state].sign} {servers}</span>;
+}
+
+/** switchedOn returns a line without its edges that the legend hides, unless those are all. */
+function switchedOn(l: Line, markOf: Props['markOf'], off: Props['off']): Line[] {
+  const edges = l.edges.filter((e) => !off.has(markOf(partOf(l, [e]))));
+  return edges.length ? [partOf(l, edges)] : [];
 }
 
 const Amount = ({ n, says }: { n: string; says: string }) => <span class="amount" role="img" title={says} aria-label={says}>{n}</span>;

@@ -35,7 +35,9 @@ export function ServicePanel({ node, live, actions, focus, onFocus }: Props) {
   const host = hostOf(node);
   const hosted = live.graph.nodes.filter((n) => n.hostNetwork && host !== undefined && n.nodes?.includes(host));
   const hosts = node.hostNetwork ? live.graph.nodes.filter((n) => node.nodes?.includes(hostOf(n) ?? '')) : [];
-  const ends = new Set([name, ...hosts.map((n) => n.name)]);
+  const dnsName = node.kind === 'world' ? edges.findLast((e) => e.server === name)?.names?.[0] : undefined;
+  const sameHost = dnsName === undefined ? [] : edges.filter((e) => e.names?.[0] === dnsName).map((e) => e.server);
+  const ends = new Set([name, ...sameHost, ...hosts.map((n) => n.name)]);
   const alerts = live.alerts.toReversed().filter((a) => waits(a) && (a.client.service === name || a.details?.edges?.some((e) => e.server === name)));
   return (
     <Panel title={named(name)} kind={host !== undefined || node.kind === 'node' ? words.node : node.kind} onClose={actions.close}>

@@ -1,8 +1,9 @@
 // Chooses what to draw, and in which style, so that the map is readable in the window.
 
 import type { Graph } from './api';
+import { mapOf } from './denials';
 import { layOut, outline, type Engine, type Outline, type Scene, type Size, type Style } from './layout';
-import { picture, troubled, type Line, type Picture } from './model';
+import { troubled, type Line, type Picture } from './model';
 import { overlaps } from './overlap';
 
 /** readable is the zoom at which names have 12 pixels. */
@@ -109,6 +110,6 @@ export async function arrange(engine: Engine, outlines: Outline[], room: Size, b
 export async function startsCollapsed(engine: Engine, graph: Graph, room: Size): Promise<boolean> {
   const services = graph.nodes.filter((n) => n.kind === 'service' && !n.hostNetwork).length;
   if (services <= fewServices || services > manyServices) return services > manyServices;
-  const all = outline(picture(graph, { open: new Map() }));
+  const all = outline(mapOf(graph, { open: new Map() }));
   return all.lines.length > manyLines || (await arrange(engine, [all], room)).zoom < readable;
 }

@@ -34,9 +34,9 @@ export function outline(p: Picture): Outline {
   const byID = (a: { id: string }, b: { id: string }) => (a.id < b.id ? -1 : 1);
   const boxOf = new Map(p.boxes.flatMap((g) => g.cards.map((c) => [c.id, g.id])));
   return {
-    cards: p.cards.map((c) => ({ id: c.id, roomy: cardSize(c, false), compact: cardSize(c, true), box: boxOf.get(c.id) })).sort(byID),
+    cards: p.cards.filter((c) => !c.overlay).map((c) => ({ id: c.id, roomy: cardSize(c, false), compact: cardSize(c, true), box: boxOf.get(c.id) })).sort(byID),
     boxes: p.boxes.map((g) => ({ id: g.id, w: titleW(g.title) })).sort(byID),
-    lines: p.lines.map(({ id, from, to }) => ({ id, from, to })).sort(byID),
+    lines: p.lines.filter((l) => !l.overlay).map(({ id, from, to }) => ({ id, from, to })).sort(byID),
   };
 }
 
@@ -72,7 +72,7 @@ function layered({ direction, placement, compact, seed = 1 }: Style): LayoutOpti
 }
 
 const boxPadding = 14;
-const titleH = 38;
+export const titleH = 38;
 const padding = (all: number, top = all, right = all) => ({ 'elk.padding': `[top=${top},left=${all},bottom=${all},right=${right}]` });
 
 /** packed arranges nodes that no line connects, in the shape of room. */

@@ -3,6 +3,7 @@ import { useCallback, useEffect, useMemo, useRef, useState } from 'preact/hooks'
 import { get, type Edge, type File, type Preview, type ServiceMode } from './api';
 import { AlertsPanel, incidents, waits } from './Alerts';
 import { ClusterBars } from './Cluster';
+import { mapOf } from './denials';
 import { EdgePanel } from './Edge';
 import { EditorPanel, read } from './Editor';
 import { useRoom } from './room';
@@ -10,7 +11,7 @@ import { Footer } from './Footer';
 import { Header } from './Header';
 import { useAnswer, useLive, usePast } from './live';
 import { ServiceMap, type Mark, type Selection } from './Map';
-import { between, clientCard, edgeID, isNamespace, nameOfCard, picture, stateOf, type Card, type Line } from './model';
+import { between, edgeID, isNamespace, partOf, stateOf, type Card, type Line } from './model';
 import { LiftPanel, ModesPanel } from './Modes';
 import { NamespacePanel } from './Namespace';
 import { readPlace, writePlace, type Actions, type Place } from './navigation';
@@ -34,6 +35,7 @@ function App() {
   const [open, setOpen] = useState<ReadonlyMap<string, boolean>>(new Map());
   const [focus, setFocus] = useState<string>();
   const [allLines, setAllLines] = useState(false);
+  const [off, setOff] = useState<ReadonlySet<Mark>>(new Set());
   const [chosen, setUntil] = useState<number>();
   const until = preview ? undefined : chosen; // a preview is of now
   const { past, error: pastError } = usePast(present, until);
@@ -70,10 +72,11 @@ function App() {
   const stages = useMemo(() => (live === present && modes ? new Map(modes.map((m) => [m.service, m])) : undefined), [modes, live === present]);
   const room = useRoom();
   const collapsed = useCollapsed(present?.graph, room);
+  const expanded = pointed?.[0] ?? (place.at === 'edge' ? place.client : selected);
   const wanted = useMemo(() => {
     if (!live || collapsed === undefined) return undefined;
-    return picture(live.graph, { collapsed, focus, open, stages, changed: preview && [...preview.breaks, ...preview.opens, ...(preview.denies ?? [])] });
-  }, [live?.graph, collapsed, focus, open, stages, preview]);
+    return mapOf(live.graph, { collapsed, focus, selected: expanded, open, stages, changed: preview && [...preview.breaks, ...preview.opens, ...(preview.denies ?? [])] });
+  }, [live?.graph, collapsed, focus, expanded, open, stages, preview]);
   const { drawing, error: layoutError } = useDrawing(wanted, room, allLines);
   const drawnAt = useRef<number | undefined>(undefined); // the time that the drawing shows, unless that is now
 
@@ -83,7 +86,7 @@ function App() {
     setOpen((o) => new Map([...o].filter(([g]) => !alone || !isNamespace(g))).set(group, to));
     setAllLines(false);
   };
-  const onCard = (c: Card) => (c.kind === 'namespace' ? onFold(c.id, true) : actions.go({ at: 'service', name: nameOfCard(c.id) }));
+  const onCard = (c: Card) => (c.kind === 'namespace' ? onFold(c.id, true) : actions.go({ at: 'service', name: c.id }));
   useEffect(() => {
     const card = wanted?.cards.find((c) => selected !== undefined && c.id === wanted.cardOf.get(selected));
     if (card?.kind === 'namespace' && isNamespace(card.id)) onFold(card.id, true);
@@ -103,10 +106,9 @@ function App() {
   if (!drawing.busy) drawnAt.current = live.until;
 
   const drawn = drawing.picture;
-  const cardOf = (name: string, client: boolean) => (client ? clientCard(drawn, name) : drawn.cardOf.get(name));
-  const lineOf = (client: string, server: string) => between(cardOf(client, true) ?? '', cardOf(server, false) ?? '');
+  const lineOf = (client: string, server: string) => between(drawn.cardOf.get(client) ?? '', drawn.cardOf.get(server) ?? '');
   const selection: Selection = {
-    card: selected === undefined ? undefined : (drawn.cardOf.get(selected) ?? clientCard(drawn, selected)),
+    card: selected === undefined ? undefined : drawn.cardOf.get(selected),
     line: pointed ? lineOf(...pointed) : place.at === 'edge' ? lineOf(place.client, place.server) : undefined,
   };
   const changes = marksOf(preview);
@@ -116,6 +118,8 @@ function App() {
     for (const mark of ['breaks', 'opens', 'alert'] as const) if (will.includes(mark)) return mark;
     return live === present && l.edges.some((e) => deniedNow(edgeID(e))) ? 'now' : l.verdict;
   };
+  const legend = [...drawn.lines.flatMap((l) => l.edges.map((e) => markOf(partOf(l, [e])))), ...drawn.cards.flatMap((c) => c.denials.map(stateOf))];
+  const onSwitch = (m: Mark) => setOff(new Set(off.has(m) ? [...off].filter((other) => other !== m) : [...off, m]));
   const alerting = incidents(live.alerts.filter(waits));
   const alertsOf = (c: Card) => (c.kind === 'service' || c.kind === 'namespace' ? alerting.filter((a) => drawn.cardOf.get(a.worst.client.service) === c.id).length : 0);
   const node = live.graph.nodes.find((n) => n.name === selected) ?? live.graph.nodes.find((n) => selected !== undefined && drawn.cardOf.get(n.name) === selected);
@@ -143,6 +147,8 @@ function App() {
           drawing={drawing}
           room={room}
           selection={selection}
+          overview={focus === undefined && !(collapsed && drawn.boxes.length > 0)}
+          off={off}
           markOf={markOf}
           alertsOf={alertsOf}
           breaksIn={(c) => (changes ? c.inner.filter((e) => changes.get(edgeID(e)) === 'breaks').length : 0)}
@@ -170,7 +176,7 @@ function App() {
         {place.at === 'change' && <EditorPanel file={file} generation={present!.status.generation} onEdit={setFile} actions={actions} />}
         {place.at === 'history' && <HistoryPanel live={live} actions={actions} />}
       </main>
-      <Footer lines={loading ? [] : drawn.lines} markOf={markOf} edges={present!.graph.edges} until={until} onUntil={setUntil} />
+      <Footer here={new Set(loading ? [] : legend)} off={off} onSwitch={onSwitch} edges={present!.graph.edges} until={until} onUntil={setUntil} />
     </div>
   );
   return (

@@ -2,7 +2,7 @@
 
 import type { Edge, Graph, GraphNode, Mode, Verdict, ServiceMode } from './api';
 import { stepOf, type Step } from './step';
-import { displayName, named, namedAs, short, show, words } from './text';
+import { displayName, namedAs, short, show, words } from './text';
 
 export interface Card {
   id: string;
@@ -15,6 +15,8 @@ export interface Card {
   shared: string[]; // the shared services that it connects with
   hosts: string[]; // of a node: services in its network, whose connections are the node's
   inner: Edge[]; // with both ends in this card
+  denials: Edge[]; // of which it is the client, and that are one mark instead of lines
+  overlay?: boolean; // it is added after the layout
 }
 
 /** Group is a namespace, the nodes or the servers outside. If it is open, it is a box around its cards. */
@@ -35,6 +37,7 @@ export interface Line {
   verdict: State;
   rate: number; // connections a minute since it was first seen
   previewed: boolean; // a preview changes one of its edges
+  overlay?: boolean; // it is added after the layout
 }
 
 export interface Picture {
@@ -48,13 +51,14 @@ export interface Picture {
 
 export const outside = ' outside';
 export const clusterNodes = ' nodes';
-const visitors = '→ ';
 const many = 5; // from how many others on a service can be everybody's
 const fewHosts = 8; // that are drawn one by one
 
 export const severity: State[] = ['', 'open', 'closed', 'allow', 'held', 'alert', 'deny'];
 export const troubled = (v?: string) => v === 'held' || v === 'alert' || v === 'deny';
 export const stateOf = (e: Edge): State => (e.verdict === 'deny' && !e.denied ? 'closed' : (e.verdict ?? ''));
+export const worst = (a: State, b: State) => (severity.indexOf(b) > severity.indexOf(a) ? b : a);
+export const partOf = (l: Line, edges: Edge[]): Line => ({ ...l, edges, verdict: edges.map(stateOf).reduce(worst) });
 /** namespaceOf is the namespace or the project that a service is shown in. */
 export const namespaceOf = (service: string) => displayName(service).match(/^([^/]*)\//)?.[1] ?? '';
 export const isNamespace = (group: string) => group !== outside && group !== clusterNodes;
@@ -112,6 +116,7 @@ export function sharedServices(graph: Graph): Set<string> {
 export interface View {
   collapsed?: boolean; // groups start collapsed
   focus?: string; // a service, drawn with its neighbours alone
+  selected?: string; // a peer whose denials are drawn as lines
   open: ReadonlyMap<string, boolean>; // what somebody folded or unfolded, by group
   stages?: ReadonlyMap<string, ServiceMode>; // by service, as the daemon reports them
   changed?: Edge[]; // edges of a preview, which are always drawn
@@ -125,11 +130,16 @@ export const hostOf = (n: GraphNode) => (n.name.startsWith('node:') ? n.name.sli
 /** withoutAcknowledged removes the blocked calls that were acknowledged, and the peers without workloads that have no others. */
 export function withoutAcknowledged(graph: Graph): Graph {
   const isOver = (e: Edge) => e.acknowledged && (e.verdict === 'deny' || !e.count);
-  const edges = graph.edges.filter((e) => !isOver(e));
+  return withoutEdges(graph, new Set(graph.edges.filter(isOver)));
+}
+
+/** withoutEdges removes edges, and the peers without workloads that have no others, except for those to keep. */
+export function withoutEdges(graph: Graph, removed: Set<Edge>, keep?: Set<string>): Graph {
+  const edges = graph.edges.filter((e) => !removed.has(e));
   if (edges.length === graph.edges.length) return graph;
   const ends = (list: Edge[]) => new Set(list.flatMap((e) => [e.client, e.server]));
   const [before, after] = [ends(graph.edges), ends(edges)];
-  return { ...graph, edges, nodes: graph.nodes.filter((n) => n.workloads > 0 || after.has(n.name) || !before.has(n.name)) };
+  return { ...graph, edges, nodes: graph.nodes.filter((n) => n.workloads > 0 || after.has(n.name) || !before.has(n.name) || keep?.has(n.name)) };
 }
 
 /** withEdges adds the edges that a graph does not have yet. */
@@ -142,11 +152,13 @@ function withEdges(graph: Graph, edges: Edge[]): Graph {
   return { ...graph, edges: [...graph.edges, ...added], nodes: [...graph.nodes, ...nodes] };
 }
 
-export function picture(observed: Graph, view: View): Picture {
+/** picture has a line for every edge of observed. If that is a part of a graph, whole decides who is a client or a neighbour. */
+export function picture(observed: Graph, view: View, whole = observed): Picture {
   const graph = withEdges(observed, view.changed ?? []);
   const shared = sharedServices(observed);
   const edges = graph.edges;
-  const shown = view.focus === undefined ? undefined : neighbours(edges, view.focus);
+  const allEdges = [...whole.edges, ...(view.changed ?? [])];
+  const shown = view.focus === undefined ? undefined : neighbours(allEdges, view.focus);
   for (const e of view.changed ?? []) shown?.add(e.client).add(e.server);
   const nodes = graph.nodes.filter((n) => shown?.has(n.name) ?? true);
   const hosts = new Set(nodes.map(hostOf).filter((name) => name !== undefined)).size;
@@ -167,7 +179,7 @@ export function picture(observed: Graph, view: View): Picture {
     const step = stepOf(n, view.stages?.get(n.name));
     let card = cards.get(at);
     if (!card) {
-      card = { id: at, label: folded ? title : label, kind: folded ? 'namespace' : n.kind, mode: n.mode, step, services: 0, workloads: 0, shared: [], hosts: [], inner: [] };
+      card = { id: at, label: folded ? title : label, kind: folded ? 'namespace' : n.kind, mode: n.mode, step, services: 0, workloads: 0, shared: [], hosts: [], inner: [], denials: [] };
       cards.set(at, card);
 
       // Hosts stand next to the services that they connect with, unless the user has opened their group.
@@ -185,7 +197,8 @@ export function picture(observed: Graph, view: View): Picture {
   };
 
   const onHosts = graph.nodes.filter((n) => n.hostNetwork).sort((a, b) => isSystem(a) - isSystem(b)); // applications first
-  const callsIn = new Set(edges.map((e) => e.client));
+  const callsIn = new Set(allEdges.map((e) => e.client));
+  const firstOf = new Map<string, string>(); // of the addresses that have the same name
   for (const n of nodes) {
     const host = hostOf(n);
     if (n.hostNetwork) {
@@ -199,16 +212,15 @@ export function picture(observed: Graph, view: View): Picture {
       cardOf.set(n.name, add(undefined, 'kube-apiserver', 'API server', n).id);
     } else if (n.kind === 'service') add(namespaceOf(n.name), n.name, short(n.name), n);
     else if (shared.has(n.name)) add(undefined, n.name, n.kind === 'node' ? `own ${words.node}` : short(n.name), n);
-    else {
-      if (callsIn.has(n.name)) add(undefined, visitors + n.name, n.kind === 'world' ? 'world' : named(n.name), n);
-      if (called.has(n.name)) add(outside, n.name, namedAs(called.get(n.name)!.names?.[0], n.name), n);
+    else if (callsIn.has(n.name) || called.has(n.name)) {
+      const label = namedAs(called.get(n.name)?.names?.[0], n.name);
+      if (!firstOf.has(label)) firstOf.set(label, n.name);
+      const id = firstOf.get(label)!;
+      cardOf.set(n.name, add(callsIn.has(id) ? undefined : outside, id, label, n).id);
     }
   }
   return { cards: [...cards.values()], boxes: [...boxes.values()], ...lines(edges, cardOf, cards, shared, view), omitted: 0, cardOf };
 }
-
-export const clientCard = (p: Picture, name: string) => p.cardOf.get(visitors + name) ?? p.cardOf.get(name);
-export const nameOfCard = (id: string) => (id.startsWith(visitors) ? id.slice(visitors.length) : id);
 
 function neighbours(edges: Edge[], focus: string): Set<string> {
   const out = new Set([focus]);
@@ -224,10 +236,9 @@ const always = (common: string, e: Edge) => !common.includes('/') || e.port === 
 
 function lines(edges: Edge[], cardOf: Map<string, string>, cards: Map<string, Card>, shared: Set<string>, view: View): Pick<Picture, 'lines' | 'hidden'> {
   const [drawn, hidden] = [new Map<string, Line>(), new Map<string, Line>()];
-  const now = Date.now();
   const changed = new Set(view.changed?.map(edgeID));
   for (const e of edges) {
-    const from = cardOf.get(visitors + e.client) ?? cardOf.get(e.client);
+    const from = cardOf.get(e.client);
     const to = cardOf.get(e.server);
     if (from === undefined || to === undefined) continue;
     if (from === to) {
@@ -242,14 +253,18 @@ function lines(edges: Edge[], cardOf: Map<string, string>, cards: Map<string, Ca
       if (!other.shared.includes(common) && !always(common, e)) other.shared.push(common);
     }
 
-    const out = hide ? hidden : drawn;
-    const id = between(from, to);
-    let line = out.get(id);
-    if (!line) out.set(id, (line = { id, from, to, edges: [], verdict: '', rate: 0, previewed }));
-    line.edges.push(e);
-    line.previewed ||= previewed;
-    line.rate += e.count / Math.max(1, (now - Date.parse(e.first)) / 60_000);
-    if (severity.indexOf(stateOf(e)) > severity.indexOf(line.verdict)) line.verdict = stateOf(e);
+    addToLine(hide ? hidden : drawn, from, to, e).previewed ||= previewed;
   }
   return { lines: [...drawn.values()], hidden: [...hidden.values()] };
+}
+
+/** addToLine adds an edge to the line between two cards, which it creates if necessary. */
+export function addToLine(byID: Map<string, Line>, from: string, to: string, e: Edge): Line {
+  const id = between(from, to);
+  let line = byID.get(id);
+  if (!line) byID.set(id, (line = { id, from, to, edges: [], verdict: '', rate: 0, previewed: false }));
+  line.edges.push(e);
+  line.rate += e.count / Math.max(1, (Date.now() - Date.parse(e.first)) / 60_000);
+  line.verdict = worst(line.verdict, stateOf(e));
+  return line;
 }

@@ -10,7 +10,7 @@ import { engine } from './worker';
 
 export interface Drawing {
   picture: Picture;
-  scene: Scene; // has a place for everything in picture
+  scene: Scene; // has a place for everything in picture, except for its overlay
   busy: boolean; // a newer picture is being arranged
   canShowAll: boolean;
 }

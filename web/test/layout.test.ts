@@ -3,9 +3,11 @@ import { expect, test } from 'vitest';
 import type { Edge, Graph } from '../src/api';
 import { arrange, maxLines, readable, startsCollapsed, variants } from '../src/arrange';
 import { badges, cardSize } from '../src/cardSize';
+import { mapOf } from '../src/denials';
 import { outline, type Engine } from '../src/layout';
 import { picture, type View } from '../src/model';
 import { overlaps } from '../src/overlap';
+import { withOverlay } from '../src/overlay';
 import { roomIn } from '../src/room';
 import { application } from './application';
 import { faults } from './geometry';
@@ -90,6 +92,30 @@ test('beside an open namespace, lines between the others are hidden unless they 
   const p = picture(g, { collapsed: true, open: new Map([['a', true]]) });
   expect(variants(p, false)).toMatchObject([{ lines: [{ from: 'a/x' }, { from: 'c' }], hidden: [{ from: 'b' }], omitted: 1 }]);
   expect(variants(p, true)).toMatchObject([{ lines: p.lines, omitted: 0 }]);
+});
+
+const probe = (client: string, server: string) => edge(client, server, { port: 22, verdict: 'deny', count: 0, denied: 1 });
+
+test.each([1, 8])('denials from each client to %i servers change no layout, and their lines can be followed', async (servers) => {
+  const before = application();
+  const { scene } = await drawn(before);
+  const names = [...new Set(picture(before, { open: new Map() }).lines.map((l) => l.to))].filter((name) => name.includes('/'));
+  const clients = names.slice(0, 8);
+  const probes = clients.flatMap((client, i) => seeds(servers).map((j) => probe(client, names[(i + 2 * j) % names.length])));
+  for (const selected of clients) {
+    const p = mapOf({ ...before, edges: [...before.edges, ...probes] }, { open: new Map(), selected });
+    expect(outline(p)).toEqual(outline(picture(before, { open: new Map() })));
+    expect(p.lines.filter((l) => l.verdict === 'deny')).toHaveLength(8);
+    expect(faults({ ...outline(p), lines: p.lines }, withOverlay(scene, p))).toEqual([]);
+  }
+}, patience);
+
+test('a mark hides neither an outage nor a previewed call, and a scanner outside keeps its card', () => {
+  const probes = seeds(6).map((i) => probe('world', `shop/s${i}`));
+  const g = graph([...probes, edge('world', 'shop/web', { verdict: 'deny', count: 900, denied: 3 })]);
+  g.nodes[0].workloads = 0;
+  expect(mapOf(g, { open: new Map(), changed: [probes[0]] }).lines.map((l) => l.to)).toEqual(['shop/s1', 'shop/web']);
+  expect(mapOf({ ...g, edges: probes }, { open: new Map() }).cards[0]).toMatchObject({ id: 'world', denials: probes });
 });
 
 test('the number of lines is limited, and those of a preview are kept', () => {

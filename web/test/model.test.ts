@@ -1,6 +1,6 @@
 import { afterEach, expect, test } from 'vitest';
 import type { Edge, Graph } from '../src/api';
-import { clientCard, nameOfCard, picture, sharedServices, withoutAcknowledged, type View } from '../src/model';
+import { picture, sharedServices, withoutAcknowledged, type View } from '../src/model';
 import { learnNames, named, words } from '../src/text';
 
 afterEach(() => learnNames([], {}));
@@ -91,10 +91,12 @@ test('focus shows only direct neighbours', () => {
   expect([...p.cardOf.keys()]).toEqual(['shop/web', 'shop/api']);
 });
 
-test('the internet has separate cards as client and server', () => {
-  const p = draw(graph(edge('world', 'shop/web'), edge('shop/web', 'world')));
-  expect(clientCard(p, 'world')).not.toBe(p.cardOf.get('world'));
-  expect(nameOfCard(clientCard(p, 'world')!)).toBe('world');
+test('a peer outside has one card, in both directions and for all addresses of its name', () => {
+  const names = ['api.example'];
+  const g = graph(edge('world', 'shop/web'), edge('shop/web', 'world'), edge('192.0.2.9', 'shop/web'), edge('shop/web', '192.0.2.1', { names }), edge('shop/web', '192.0.2.2', { names }));
+  for (const n of g.nodes) if (n.kind !== 'service') n.kind = 'world';
+  expect(draw(g).cards.map((c) => c.label)).toEqual(['world', 'web', '192.0.2.9', 'api.example']);
+  expect(draw(g).lines.map((l) => l.edges.length)).toEqual([1, 1, 1, 2]);
 });
 
 test('an edge that policy denies is not drawn as denied unless a connection was', () => {
