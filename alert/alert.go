@@ -16,7 +16,7 @@ type Kind string
 // Each comment has the form "severity: meaning" and is published in docs/reference/alerts.md.
 const (
 	DeniedBy         Kind = "denied"            // medium; high for a metadata address; low in alert mode and for late replies or expired DNS names, unless working traffic is cut: policy denies a connection, or would deny it
-	NewEdge          Kind = "new-edge"          // medium; high for a metadata address: a service that has finished learning makes a new connection that no policy covers
+	NewEdge          Kind = "new-edge"          // medium; high for a metadata address or a foreign program: a service that has finished learning makes a new connection that no policy covers, or a program that was not in the image makes an allowed one
 	PortScan         Kind = "port-scan"         // high: a client probes many closed ports, at any rate, or sweeps many that policy denies
 	DNSTunnel        Kind = "dns-tunnel"        // high: a workload encodes data in its DNS queries
 	DeniedLookup     Kind = "denied-lookup"     // medium; low if it passed; high for many names under one domain: policy denies a DNS lookup, or would deny it

@@ -129,7 +129,7 @@ func (f *Foreign) foreignIn(network string, end time.Duration) (out []suspect) {
 		p := f.processes[pid]
 		exe, runs := statFile(unix.AT_FDCWD, fmt.Sprintf("/proc/%d/exe", pid))
 		if runs && exe != p.exe {
-			why := notInImage(pid, end)
+			why := notInImage(pid, f.inside[network], end)
 			if threadTime() > end { // the examination may be incomplete, so the next search repeats it
 				break
 			}

@@ -167,17 +167,9 @@ func BenchmarkForeign(b *testing.B) {
 			b.ReportMetric(1000*(threadTime()-start).Seconds()/float64(b.N), "cpu-ms/op")
 		})
 	}
-	b.Run("start", func(b *testing.B) {
-		checks := 0
-		for b.Loop() {
-			for f = new(Foreign); ; f.open = (budget{}) {
-				checks++
-				if f.OpenCalls(paths); time.Until(f.open.busyUntil) < openShare*processBurst*9/10 {
-					break
-				}
-			}
-		}
-		b.ReportMetric(float64(checks)/float64(b.N), "budgets/op")
+	measure("start", func(*testing.B) {
+		f = &Foreign{}
+		f.OpenCalls(paths)
 	})
 	measure("open", func(b *testing.B) {
 		if got := f.OpenCalls(paths); len(got[0]) != 1 {

@@ -37,7 +37,7 @@ func (p *Finder) Of(netns string, records []flow.Record) *flow.Process {
 	return p.withinBudget(func(end time.Duration) *flow.Process {
 		process := processOf(netns, records, end)
 		if process.PID != 0 {
-			process.NotInImage = notInImage(process.PID, end)
+			process.NotInImage = notInImage(process.PID, processIDs(), end)
 		}
 		return process
 	})
@@ -63,7 +63,7 @@ func (p *Finder) NotInImage(netns string, records []flow.Record) *flow.Process {
 				continue
 			}
 			pid := socketOwner(netns, inode, end)
-			if why := notInImage(pid, end); why != "" {
+			if why := notInImage(pid, processIDs(), end); why != "" {
 				process := describeProcess(pid, uid)
 				process.NotInImage = why
 				return process

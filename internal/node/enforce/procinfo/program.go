@@ -13,8 +13,8 @@ import (
 )
 
 // notInImage returns why the executable of a process cannot be that of its image, or "" if nothing shows that. end is the
-// CPU time of the thread at which it gives up.
-func notInImage(pid int, end time.Duration) string {
+// CPU time of the thread at which it gives up. pids must include the processes of its container.
+func notInImage(pid int, pids []int, end time.Duration) string {
 	at := fmt.Sprintf("/proc/%d/", pid)
 	link, _ := os.Readlink(at + "exe") // if the process has ended, so does the next step
 	path, deleted := strings.CutSuffix(link, " (deleted)")
@@ -40,7 +40,7 @@ func notInImage(pid int, end time.Duration) string {
 		return ""
 	case deleted && !mayBeShared:
 		return program.Deleted
-	case !isWritten(pid, path, exe, root, end):
+	case !isWritten(pid, pids, path, exe, root, end):
 		return ""
 	case deleted:
 		return program.Deleted
@@ -52,7 +52,7 @@ func notInImage(pid int, end time.Duration) string {
 //
 // The time of a file's last change of status is no evidence, because an entrypoint's chown sets it. The time of its last
 // modification is not enough, because tar, wget and "docker cp" keep an earlier one. The time of its birth covers those.
-func isWritten(pid int, path string, exe, root file, end time.Duration) bool {
+func isWritten(pid int, pids []int, path string, exe, root file, end time.Duration) bool {
 	var layers *overlay // nil unless the executable is on an overlay at the root
 	if exe.mount == root.mount {
 		layers = rootOverlay(fmt.Sprintf("/proc/%d/mountinfo", pid))
@@ -62,7 +62,7 @@ func isWritten(pid int, path string, exe, root file, end time.Duration) bool {
 	started := root.born
 	if node, _ := statFile(unix.AT_FDCWD, "/proc/1/root"); layers == nil || started.IsZero() || node.device == root.device {
 		var found bool
-		if started, found = containerStart(pid, end); !found {
+		if started, found = containerStart(pid, pids, end); !found {
 			return false
 		}
 	}
@@ -105,13 +105,13 @@ const tick = 10 * time.Millisecond
 
 // containerStart returns when the oldest process in the container of a process started, rounded up. The start of its pod
 // would not do: images are pulled and init containers fill volumes after that.
-func containerStart(pid int, end time.Duration) (started time.Time, found bool) {
+func containerStart(pid int, pids []int, end time.Duration) (started time.Time, found bool) {
 	network, container := networkOf(pid), containerIDOf(pid)
 	oldest, found := startOf(pid)
 	if !found {
 		return started, false
 	}
-	for _, other := range processIDs() { // an incomplete list errs towards a later start, and so towards no finding
+	for _, other := range pids { // an incomplete list errs towards a later start, and so towards no finding
 		if threadTime() > end {
 			break
 		}

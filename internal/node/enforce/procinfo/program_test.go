@@ -33,7 +33,7 @@ func TestProgramsWithoutFile(t *testing.T) {
 		if err := afterStart(); err != nil {
 			t.Fatal(err)
 		}
-		if got := notInImage(cmd.Process.Pid, threadTime()+time.Minute); got != want {
+		if got := notInImage(cmd.Process.Pid, processIDs(), threadTime()+time.Minute); got != want {
 			t.Errorf("got %q, want %q", got, want)
 		}
 	}
