@@ -28,7 +28,7 @@ SEED       ?=
 CHAINS     ?= bandwidth calico kata
 export KUBE_BIN ?= $(CURDIR)/.cache/kube/bin
 
-.PHONY: help quick build tools web docs screenshots test test-system test-programs test-platforms slow bench bench-policy bench-cluster bench-scale bench-kube e2e upgrade compare protect probe transitions history clickhouse docker compose limits race nomad resolvers engines kernels eval daytwo timelapse attack lint demo cover fuzz netpol soak stories rollback age release clean
+.PHONY: help quick build tools web docs screenshots test test-system test-programs test-platforms slow bench bench-policy bench-cluster bench-scale bench-kube e2e upgrade compare protect probe transitions history incident clickhouse docker compose limits race nomad resolvers engines kernels eval daytwo timelapse attack lint demo cover fuzz netpol soak stories rollback age release clean
 
 # The targets for everyday work. `make help` lists them first, and all others as evaluations and upkeep.
 EVERYDAY := build quick test race test-system lint docs web demo release clean
@@ -228,6 +228,11 @@ history: ## open a namespace twice on a real cluster and replace the daemons; th
 	@scripts/need.sh test-system
 	@$(MAKE) --no-print-directory -s tools
 	test/kube/chart.sh -tags e2e,faults -run TestHistoryOutlastsDaemons -v
+
+incident: ## a segmentation test, a dropped client and a quarantined replica on a real cluster (root)
+	@scripts/need.sh test-system
+	@$(MAKE) --no-print-directory -s tools
+	test/kube/chart.sh -tags e2e,faults -run TestIncident -v
 
 clickhouse: export PATH := $(PATH):$(CURDIR)/.cache/clickhouse:$(CURDIR)/.cache/duckdb/bin
 clickhouse: ## the history in ClickHouse: replace the server and all nodes under traffic, read ten million rows, and compare with DuckDB (root)
