@@ -11,6 +11,9 @@ import (
 // ClosesNode returns the first policy that selects a workload and has allowNode: false, or nil. The workload's node is
 // then an ordinary client, except that its own processes may call [identity.Workload.ProbePorts].
 func (s *Set) ClosesNode(w *identity.Workload) *Policy {
+	if !s.closes { // avoids a scan of the namespace's policies in every reconcile
+		return nil
+	}
 	if c := closerAmong(s.selecting(w, Ingress)); c != nil {
 		return c.Policy
 	}

@@ -25,6 +25,8 @@ type orderedRules struct {
 	noPolicy  bool    // no policy applies to this side
 
 	closer *compiled // at ingress: the first policy with allowNode: false, if any
+
+	tcpDNSDenial, udpDNSDenial *rule // at egress: the results of findDNSDenial
 }
 
 func (s *Set) orderedRules(w *identity.Workload, d Direction) orderedRules {
@@ -42,6 +44,10 @@ func (s *Set) orderedRules(w *identity.Workload, d Direction) orderedRules {
 	l.spaces = denyFirst(selecting, d)
 	if !l.isolated() {
 		l.baseline = rulesOf(s.cluster(BaselineTier, w, d), d)
+	}
+	if d == Egress {
+		l.tcpDNSDenial = l.findDNSDenial(identity.TCP)
+		l.udpDNSDenial = l.findDNSDenial(identity.UDP)
 	}
 	l.noPolicy = !l.isolated() && len(l.admin)+len(l.spaces)+len(l.baseline) == 0
 	return l

@@ -22,8 +22,20 @@ func (l *orderedRules) resolverDenial(q *query, f found) *rule {
 	return r
 }
 
-// dnsDenial returns the first rule for the DNS port of the network "dns" if it is a Deny rule, or else nil.
+// dnsDenial returns the Deny rule that decides DNS queries over a protocol, or nil.
 func (l *orderedRules) dnsDenial(protocol identity.Protocol) *rule {
+	switch protocol {
+	case identity.TCP:
+		return l.tcpDNSDenial
+	case identity.UDP:
+		return l.udpDNSDenial
+	default:
+		return nil
+	}
+}
+
+// findDNSDenial returns the first rule for the DNS port of the network "dns" if it is a Deny rule, or else nil.
+func (l *orderedRules) findDNSDenial(protocol identity.Protocol) *rule {
 	lookup := query{dir: Egress, protocol: protocol, port: dnsPort}
 	covers := func(r *rule) bool {
 		return slices.ContainsFunc(r.peers, func(p peer) bool { return p.isDNS() }) && r.matchPorts(&lookup)

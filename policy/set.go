@@ -16,6 +16,7 @@ type Set struct {
 	shadows  []*compiled            // sorted by namespace, name and kind
 	grants   []*compiled            // the active policies that grant addresses
 	lookups  []*compiled            // the active policies that restrict lookups
+	closes   bool                   // an active policy has allowNode: false
 	links    links                  // see linked
 }
 
@@ -70,6 +71,7 @@ func indexed(list []*compiled) *Set {
 			s.spaces[c.Namespace] = append(s.spaces[c.Namespace], c)
 		}
 		s.policies = append(s.policies, c)
+		s.closes = s.closes || c.Spec.NoNode
 		if c.Spec.Lookups != nil {
 			s.lookups = append(s.lookups, c)
 		}
