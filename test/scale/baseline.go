@@ -14,7 +14,7 @@ import (
 )
 
 // comparableCases are the cases that earlier releases can run. The first three are the default for a comparison.
-var comparableCases = []string{"prod", "all", "footprint", "small", "full", "namespace", "range", "pod-ranges", "large", "use"}
+var comparableCases = []string{"prod", "all", "footprint", "small", "full", "mesh", "namespace", "range", "pod-ranges", "large", "use"}
 
 // sample is one measurement of a figure. Less is better. A sample without a name ends a turn.
 type sample struct {

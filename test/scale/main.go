@@ -27,6 +27,7 @@ type testCase struct {
 var cases = []testCase{
 	{"small", func() { measureSize(500, 30) }},
 	{"full", func() { measureSize(500, 110) }},
+	{"mesh", measureMesh},
 	{"namespace", func() { measurePeers(sameNamespace, 50) }},
 	{"prod", func() { measurePeers(prodNamespaces, 50) }},
 	{"range", func() { measurePeers(prodRange, 50) }},

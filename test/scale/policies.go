@@ -21,10 +21,12 @@ var (
 )
 
 // object returns the policy. All shapes have the same name, so one replaces another.
-func (s shape) object() object {
+func (s shape) object() object { return s.objectNamed("peers") }
+
+func (s shape) objectNamed(name string) object {
 	return object{kind: "NetworkPolicy", build: func() livetest.Message {
 		p := &networkingv1.NetworkPolicy{}
-		p.Namespace, p.Name = homeNamespace, "peers"
+		p.Namespace, p.Name = homeNamespace, name
 		check(yaml.UnmarshalStrict([]byte(s.spec), &p.Spec))
 		return p
 	}}
