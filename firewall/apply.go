@@ -158,7 +158,10 @@ func (ns *Namespace) applyOnce(want *Ruleset) (int, error) {
 	}
 	want = ns.asLoaded(want)
 	changes := ns.withNames(Diff(ns.have, want))
-	revocation := ruleset.RevokedBy(changes)
+	var revocation ruleset.Revocation
+	if !ruleset.OnlyLayoutDiffers(ns.have, want) {
+		revocation = ruleset.RevokedBy(changes)
+	}
 	revocation.All = revocation.All || ns.pendingRevocation
 	revokes := ruleset.SpecOf(want).Mode == policy.Enforce && revocation.Any()
 	if len(changes) == 0 && !revokes {

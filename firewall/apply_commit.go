@@ -35,10 +35,11 @@ func (ns *Namespace) commitSeeded(changes, seeds, rest []Change) error {
 }
 
 // commit applies changes, in one transaction for each network namespace. Deletions from interval sets follow separately
-// if they are large, or if other sets may receive their entries.
+// if they are large, or if other sets may receive their entries. New interval sets precede the rules that use them.
 func (ns *Namespace) commit(changes []Change) error {
+	intervals, changes := ruleset.NewIntervalsFirst(changes)
 	first, rest := ruleset.AdditionsFirst(changes)
-	for _, part := range [][]Change{first, rest} {
+	for _, part := range [][]Change{intervals, first, rest} {
 		for _, p := range []Place{AtNode, InWorkload} {
 			if !slices.ContainsFunc(part, func(c Change) bool { return c.Table.Place == p }) {
 				continue

@@ -128,6 +128,8 @@ func TestRepairsDrift(t *testing.T) {
 		"add element inet bulkhead egress4_any { 10.77.0.1 }",
 		"add element inet bulkhead egress4 { 10.77.0.1 . tcp . 22 }",
 		"add element inet bulkhead egress4_nets { 0.0.0.0/1 . tcp . 0-65535 }",
+		"add element inet bulkhead inline_ingress4 { 10.0.0.9 . 10.0.0.1 . 300 . 9 . 1 }",
+		"delete set inet bulkhead inline_ingress4",
 		"add element inet bulkhead egress4 { * }",
 		"delete element inet bulkhead egress4 { 10.77.0.9 . tcp . 80 }",
 		"add chain inet bulkhead mine { type filter hook output priority -400; policy accept; }",
@@ -138,7 +140,8 @@ func TestRepairsDrift(t *testing.T) {
 		t.Run(try, func(t *testing.T) {
 			node := newTestNode(t)
 			w := node.workload(t)
-			sides := both(egress(testEntry("10.77.0.9", identity.TCP, 80, 80)), ingress())
+			out := egress(testEntry("10.77.0.9", identity.TCP, 80, 80), testEntry("192.0.2.1", identity.TCP, 80, 9000))
+			sides := both(out, ingress(testEntry("192.0.2.0/24", 0, 0, 0)))
 			w.apply(t, policy.Enforce, sides)
 			w.close(t)
 			if out, err := commandIn(w.path, "nft", try); err != nil {

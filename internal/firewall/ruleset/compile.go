@@ -22,12 +22,13 @@ const (
 func Compile(spec Spec) *Ruleset {
 	peers := TakeCensus(spec.filteredSides())
 	spec.groups = peers.Groups()
+	spec.layout = spec.smallestLayout()
 	rs := CompileGrouped(spec)
 	rs.census = peers
 	return rs
 }
 
-// CompileGrouped is like Compile, but keeps the peer groups of spec regardless of their sizes.
+// CompileGrouped is like Compile, but keeps the peer groups and the layout of spec.
 func CompileGrouped(spec Spec) *Ruleset {
 	spec.Interfaces = slices.Clone(spec.Interfaces)
 	// The namespace and the guards share these immutable sets.
@@ -124,8 +125,9 @@ func namespaceTable(spec Spec, sets []*nft.Set) *nft.Table {
 	if len(spec.DeniedClients) > 0 {
 		t.Sets = append(t.Sets, Families[0].deniedClientsSet(spec), Families[1].deniedClientsSet(spec), leaseSet())
 	}
-	t.Chains = slices.Concat(namespaceChains(spec), spec.boundaryChains())
+	t.Chains = slices.Concat(namespaceChains(spec), spec.prune(spec.boundaryChains()))
 	keepUsedSets(t)
+	t.Sets = append(t.Sets, spec.blockRecords()...)
 	t.Sort()
 	return t
 }

@@ -30,6 +30,7 @@ type shape struct {
 	watchdog          bool
 	ipv6Later         bool
 	groups            string // the concatenated names of the peer groups
+	layout            layout
 }
 
 // sideShape has the properties of a side that chains depend on.
@@ -37,7 +38,7 @@ type sideShape struct {
 	isolates        bool
 	denies, denies6 denies
 	rejects         bool
-	blocks, blocks6 bool // the interval set for IPv4, or for IPv6, has elements
+	blocks, blocks6 bool // it allows blocks or ranges of IPv4, or of IPv6
 }
 
 func (spec Spec) sideShape(d policy.Direction) sideShape {
@@ -69,6 +70,7 @@ func (spec Spec) shape() shape {
 		sortsAnswers:   spec.sortsAnswers(),
 		unneededDomain: spec.unneededDomain(),
 		groups:         groups,
+		layout:         spec.layout,
 		mode:           spec.Mode,
 		egress:         spec.sideShape(policy.Egress),
 		ingress:        spec.sideShape(policy.Ingress),
@@ -90,9 +92,14 @@ func (spec Spec) shape() shape {
 
 // SameShape reports whether two specs need the same chains in the workload's namespace, apart from the peer groups that
 // [Compile] chooses.
-func SameShape(a, b Spec) bool { return a.shape() == b.shape() }
+func SameShape(a, b Spec) bool {
+	a.layout = a.smallestLayout()
+	b.layout = b.smallestLayout()
+	return a.shape() == b.shape()
+}
 
-// maxShapes is the maximum number of shapes whose chains are cached. Chains for other shapes are rebuilt each time.
+// maxShapes is the maximum number of shapes whose chains are cached. A full cache is emptied, because every changed
+// block leaves a shape behind.
 const maxShapes = 512
 
 var chainCache = struct {
@@ -108,8 +115,9 @@ func (s shape) chains(build func() []*nft.Chain) []*nft.Chain {
 		return c
 	}
 	c := nft.SortChains(build())
-	if len(chainCache.byShape) < maxShapes {
-		chainCache.byShape[s] = c
+	if len(chainCache.byShape) == maxShapes {
+		clear(chainCache.byShape)
 	}
+	chainCache.byShape[s] = c
 	return c
 }

@@ -141,7 +141,7 @@ func (s Family) wide(spec Spec, d policy.Direction, at PairAt) [][]nft.Clause {
 	if !Isolates(spec, d) {
 		return [][]nft.Clause{notDenied}
 	}
-	out := append(s.anyPort(spec, d, at.peer, notDenied), s.ranges(spec, d, at, notDenied)...)
+	out := slices.Concat(s.anyPort(spec, d, at.peer, notDenied), s.ranges(spec, d, at, notDenied), s.inlineRules(spec, d, at))
 	if d == policy.Egress && AllowsNames(spec) {
 		out = append(s.wideNames(at, notDenied), out...)
 	}
@@ -155,7 +155,7 @@ func (s Family) wideICMP(spec Spec, d policy.Direction, fromPeer bool) [][]nft.C
 		return [][]nft.Clause{notDenied}
 	}
 	at := s.pairAt(fromPeer, false, "th")
-	out := append(s.anyPort(spec, d, at.peer, notDenied), s.ranges(spec, d, at, notDenied)...)
+	out := slices.Concat(s.anyPort(spec, d, at.peer, notDenied), s.ranges(spec, d, at, notDenied), s.inlineICMPRules(spec, d, at, notDenied))
 	if d == policy.Egress && AllowsNames(spec) {
 		out = append(s.wideNamesICMP(spec, fromPeer), out...)
 	}

@@ -11,6 +11,7 @@
 //	query_*.go                            the rules that restrict DNS lookups, in the namespace and on the node
 //	match.go, lookup.go                   rule fragments
 //	sets.go, set_*.go, peer_*.go          sets, their elements, and groups of similar peers
+//	layout*.go, inline_*.go               the sets that are omitted to save memory, and the rules that replace them
 //	difference.go                         the elements that change between two versions of the entries
 //	transition.go                         the order of the transactions of a change
 //	permissions.go, revocation.go         the verdicts of a Spec for open connections

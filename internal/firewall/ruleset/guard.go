@@ -114,7 +114,7 @@ func (g guard) policyChains() []*nft.Chain {
 				out = append(out, g.anyPortChain(s))
 			}
 		}
-		return out
+		return g.spec.prune(out)
 	})
 }
 

@@ -28,9 +28,11 @@ func (g guard) otherMAC() nft.Clause {
 func isEthernet() []expr.Any { return []expr.Any{load(expr.MetaKeyIIFTYPE), Equal(1, 0)} }
 
 // hexText formats the comparison of an unnamed field as nft does.
-func hexText(field string, value []byte) string {
+func hexText(field string, value []byte) string { return field + " " + hexNumber(value) }
+
+func hexNumber(value []byte) string {
 	digits := strings.TrimLeft(hex.EncodeToString(value), "0")
-	return field + " 0x" + cmp.Or(digits, "0")
+	return "0x" + cmp.Or(digits, "0")
 }
 
 // etherType matches the EtherType in the frame itself. The kernel's protocol field would hide a VLAN tag, and a raw

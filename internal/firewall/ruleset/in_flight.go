@@ -37,6 +37,31 @@ func AdditionsFirst(changes []nft.Change) (first, rest []nft.Change) {
 	return first, rest
 }
 
+// NewIntervalsFirst splits a transaction that gives an existing table both new rules and a new interval set. The
+// elements of that set would take effect slightly later than the rules; see [Phases]. Otherwise first is empty.
+func NewIntervalsFirst(changes []nft.Change) (first, rest []nft.Change) {
+	var created []nft.Change
+	for _, c := range changes {
+		addsIntervals := c.Op == nft.AddSet && c.Set.Interval
+		rewritesTable := func(o nft.Change) bool { return o.Op == nft.FlushChain && o.Table.SameAs(c.Table) }
+		if addsIntervals && slices.ContainsFunc(changes, rewritesTable) {
+			created = append(created, c)
+		}
+	}
+	if len(created) == 0 {
+		return nil, changes
+	}
+
+	for _, c := range changes {
+		if c.Set != nil && includes(created, nft.AddSet, c.Table, c.Name) {
+			first = append(first, c)
+		} else {
+			rest = append(rest, c)
+		}
+	}
+	return first, rest
+}
+
 // InFlight records what the packets in a workload's hooks may have missed of a change. A sender can be preempted in the
 // output hook, so its packet can outlast any number of transactions. That is harmless as long as they all allow more, or
 // all allow less. The guards are not preempted. The zero value is the start of a change.

@@ -44,7 +44,10 @@ func schedule(have, want *Ruleset) string {
 
 func TestPacketsLeaveBeforeChangeTurns(t *testing.T) {
 	const host, block, other, all = "10.0.0.1 ", "10.0.0.0/24 ", "10.1.0.0/24 ", "10.0.0.0/8"
-	rules := func(allowed, denied string) *Ruleset {
+	rules := func(allowed, denied string) *Ruleset { // with all blocks in sets
+		return CompileGrouped(egressSpec(strings.Fields(allowed), strings.Fields(denied)))
+	}
+	inline := func(allowed, denied string) *Ruleset {
 		return Compile(egressSpec(strings.Fields(allowed), strings.Fields(denied)))
 	}
 	for _, tt := range []struct {
@@ -65,6 +68,13 @@ func TestPacketsLeaveBeforeChangeTurns(t *testing.T) {
 		{"a denial joins a block", rules(all, host+other+"10.2.0.1"), rules(all, block+"10.2.0.1"),
 			"[+egress4_deny_nets] wait [-egress4_deny -egress4_deny_nets]"},
 		{"a denial needs other rules", rules(all, host), rules(all, block), "wait [+egress4_deny_nets]"},
+		{"first inline block", &Ruleset{}, inline(block, ""), "[+inline_egress4]"},
+		{"a pod is replaced beside an inline block", inline(host+other, ""), inline(other+"10.0.0.2", ""), "[+egress4 -egress4]"},
+		{"an inline block is replaced", inline(block, ""), inline(other, ""),
+			"[+egress4_nets] wait [-egress4_nets +egress4_nets] [+inline_egress4]"},
+		{"a host leaves an inline block", inline(block, ""), inline(host, ""), "[+egress4_nets] wait [+egress4] wait [-egress4_nets]"},
+		{"an inline block arrives with a denial", inline("", "10.2.0.1"), inline(block, host+"10.2.0.1"),
+			"wait [+egress4_deny] wait [+egress4_nets] [+inline_egress4]"},
 	} {
 		if got := schedule(tt.have, tt.want); got != tt.schedule {
 			t.Errorf("%s: got %s, want %s", tt.name, got, tt.schedule)

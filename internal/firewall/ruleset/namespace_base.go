@@ -9,7 +9,7 @@ import (
 
 // namespaceChains returns the chains of the inet table.
 func namespaceChains(spec Spec) []*nft.Chain {
-	return spec.shape().chains(func() []*nft.Chain { return buildNamespaceChains(spec) })
+	return spec.shape().chains(func() []*nft.Chain { return spec.prune(buildNamespaceChains(spec)) })
 }
 
 func buildNamespaceChains(spec Spec) []*nft.Chain {

@@ -15,6 +15,7 @@ func Next(rs *Ruleset, spec Spec) *Ruleset {
 	sides := spec.filteredSides()
 	out := &Ruleset{Tables: make([]*nft.Table, len(rs.Tables)), sides: sides, census: rs.census.next(rs.sides, sides)}
 	spec.groups = out.census.Groups()
+	spec.layout = spec.smallestLayout()
 	if !rs.spec.sameChains(spec) {
 		whole := CompileGrouped(spec)
 		whole.census = out.census

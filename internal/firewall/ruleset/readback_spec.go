@@ -13,7 +13,7 @@ import (
 )
 
 // RecoverSpec reconstructs the spec of have, a ruleset that was read from the kernel. inside is the table of have in the
-// workload's namespace. The candidate is the spec of want, with the sides and peer groups found in inside. It becomes
+// workload's namespace. The candidate is the spec of want, with the sides, groups and layout found in inside. It becomes
 // the spec of have only if it compiles to the chains of inside. RecoverSpec does nothing if neither ruleset has denials.
 func RecoverSpec(have *Ruleset, inside *nft.Table, want *Ruleset) {
 	if inside == nil || inside.Foreign != "" {
@@ -25,6 +25,7 @@ func RecoverSpec(have *Ruleset, inside *nft.Table, want *Ruleset) {
 	}
 	spec := want.spec
 	spec.groups = GroupsIn(inside)
+	spec.layout = readLayout(inside)
 	spec.Sides.Egress = ReadSide(inside, policy.Egress, want.spec.Sides.Egress)
 	spec.Sides.Ingress = ReadSide(inside, policy.Ingress, want.spec.Sides.Ingress)
 	if nft.SameChains(inside, namespaceTable(spec, nil)) {
@@ -37,12 +38,21 @@ func tableDenies(t *nft.Table) bool {
 	return slices.ContainsFunc(t.Sets, func(s *nft.Set) bool { return IsDenySet(s.Name) && len(s.Elements()) > 0 })
 }
 
+// tableIsolates reports whether a table isolates a direction. An open side has no sets of permissions.
+func tableIsolates(t *nft.Table, d policy.Direction) bool { return t.Set(d.String()+"4") != nil }
+
+// hasPermissions reports whether a table isolates any direction.
+func hasPermissions(t *nft.Table) bool {
+	return tableIsolates(t, policy.Egress) || tableIsolates(t, policy.Ingress)
+}
+
 // ReadSide reconstructs a side from the sets of a table. Properties that the sets do not show are copied from like.
 func ReadSide(t *nft.Table, d policy.Direction, like policy.Side) policy.Side {
 	var entries, denied []policy.Entry
 	for _, s := range Families {
 		n := d.String() + s.Digit()
-		for _, suffix := range []string{"", "_any", "_nets", "_icmp"} {
+		entries = append(entries, s.recordedBlocks(t, d).entries(s)...)
+		for _, suffix := range setSuffixes {
 			entries = append(entries, s.entries(t.Set(n+suffix))...)
 			denied = append(denied, s.entries(t.Set(n+DenySuffix+suffix))...)
 		}
@@ -57,7 +67,7 @@ func ReadSide(t *nft.Table, d policy.Direction, like policy.Side) policy.Side {
 		}
 	}
 	return policy.Side{
-		Isolated: t.Set(d.String()+"4") != nil, // an open side has no sets of permissions
+		Isolated: tableIsolates(t, d),
 		Entries:  policy.ListOf(entries...),
 		Denied:   policy.ListOf(denied...),
 		Names:    like.Names,
@@ -116,7 +126,7 @@ func (s Family) isEntryKey(k nft.Key) bool {
 // entry returns the protocols and ports of an interval, without a peer.
 func (b interval) entry() policy.Entry {
 	switch {
-	case b.protoLo == 0 && b.protoHi == 255:
+	case b.everyProtocol():
 		return policy.Entry{}
 	case b.protoLo != b.protoHi:
 		return policy.Entry{Protocol: identity.Protocol(b.protoLo), EndProtocol: identity.Protocol(b.protoHi)}

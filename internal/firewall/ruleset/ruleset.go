@@ -18,6 +18,8 @@ type Ruleset struct {
 	census census // nil if the ruleset was read from the kernel
 }
 
+func (rs *Ruleset) isCompiled() bool { return rs.sides != nil }
+
 // FindTable returns the table of rs with the same namespace, family and name as like, or nil.
 func FindTable(rs *Ruleset, like *nft.Table) *nft.Table {
 	if rs == nil {

@@ -86,6 +86,7 @@ type Spec struct {
 	IPv6Later bool
 	machine   bool        // the rules are for a virtual machine; see machineSpec
 	groups    []PeerGroup // the peer groups, which Compile chooses
+	layout    layout      // the omitted sets, which Compile chooses
 
 	// AnswersClosed drops DNS responses while the daemon is down. Otherwise they pass unread, and known addresses stay
 	// allowed until their elements expire.

@@ -13,32 +13,36 @@ import (
 // switchAt is the first with the permissions of want.
 //
 // The namespace and the guards change their rules at different moments, so policy must not change together with the
-// groups. New groups are created first, policy then changes by elements alone, and old groups are removed last.
-// The first and the last step change no verdict.
+// groups or the layout. New groups and sets are created first, policy then changes by elements alone, and the groups and
+// sets that are no longer needed are removed last. The first and the last step change no verdict.
 func StepsTo(active, want *Ruleset) (steps []*Ruleset, switchAt int) {
-	isolates := func(t *nft.Table) bool { return t.Set("egress4") != nil || t.Set("ingress4") != nil }
-	if want.spec.Mode != policy.Enforce || !slices.ContainsFunc(active.Tables, isolates) {
+	if want.spec.Mode != policy.Enforce || !slices.ContainsFunc(active.Tables, hasPermissions) {
 		return appendTransition(nil, active, want)
 	}
 	groups := GroupsIn(active.Tables...)
 	wanted := GroupsIn(want.Tables...)
 	oldAndNew := sortGroups(slices.Concat(groups, wanted))
 	addsGroups := len(oldAndNew) > len(groups)
-	// The first step recompiles the active policy with the new groups. After a restart that policy may be unknown, and
-	// the new groups are then created in the last step instead.
-	if addsGroups && comparablePolicies(active.spec, want.spec) {
+	activeLayout := layoutOf(active)
+	before := activeLayout.commonWith(want.spec.layout)
+	after := want.spec.layout.commonWith(activeLayout)
+	prepares := addsGroups || before != activeLayout
+	// The first step recompiles the active policy. After a restart that policy may be unknown. The new sets are then
+	// created together with the new policy, and the new groups in the last step.
+	if prepares && comparablePolicies(active.spec, want.spec) {
 		groups = oldAndNew
-		active = regrouped(active.spec, oldAndNew)
+		active = rearranged(active.spec, oldAndNew, before)
 		steps = append(steps, active)
 	}
-	if slices.Equal(groups, wanted) {
+	if slices.Equal(groups, wanted) && after == want.spec.layout {
 		return appendTransition(steps, active, want)
 	}
-	steps, switchAt = appendTransition(steps, active, regrouped(want.spec, groups))
+	steps, switchAt = appendTransition(steps, active, rearranged(want.spec, groups, after))
 	return append(steps, want), switchAt
 }
 
-func regrouped(spec Spec, groups []PeerGroup) *Ruleset {
+func rearranged(spec Spec, groups []PeerGroup, l layout) *Ruleset {
+	spec.layout = l
 	spec.groups = groups
 	return CompileGrouped(spec)
 }

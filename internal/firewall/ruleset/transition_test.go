@@ -35,7 +35,7 @@ func TestPhasesAllowMoreBeforeLess(t *testing.T) {
 		"a block changes in one transaction": {
 			egressSpec([]string{"10.0.0.0/24"}, nil), egressSpec(all, nil), []nft.Op{nft.DeleteElements, nft.AddElements}, nil},
 	} {
-		phases, _ := InPhases(Diff(Compile(tt.have), Compile(tt.want)))
+		phases, _ := InPhases(Diff(CompileGrouped(tt.have), CompileGrouped(tt.want)))
 		got := fmt.Sprint(opsOf(phases.More), opsOf(phases.Rules), opsOf(phases.Less))
 		if want := fmt.Sprint(tt.more, []nft.Op{}, tt.less); got != want {
 			t.Errorf("%s: operations %s, want %s: %v", name, got, want, phases)

@@ -45,7 +45,21 @@ func Many(n int) []policy.Entry {
 	return out
 }
 
-// Shop returns sides that put elements in every permission set.
+// Blocks returns entries for n blocks of each family, of which no two are adjacent.
+func Blocks(n int) (out []policy.Entry) {
+	for i := range n {
+		high, low := byte(i>>7), byte(i<<1)
+		for _, p := range []netip.Prefix{
+			netip.PrefixFrom(netip.AddrFrom4([4]byte{10, high, low, 0}), 24),
+			netip.PrefixFrom(netip.AddrFrom16([16]byte{0: 0xfd, 1: 0x12, 6: high, 7: low}), 64),
+		} {
+			out = append(out, policy.Entry{Peer: p, Protocol: identity.UDP, Port: 443, EndPort: 443})
+		}
+	}
+	return out
+}
+
+// Shop returns sides with every form of permission.
 func Shop() policy.Sides {
 	return policy.Sides{
 		Egress: policy.Side{

@@ -127,9 +127,10 @@ type Rule struct {
 	Text    string
 	Comment string
 
-	Sets []string // the sets that it looks up or updates
-	Wire []byte   // NFTA_RULE_EXPRESSIONS
-	ID   uint64   // a hash of the rule; see [Identify]
+	Sets   []string // the sets that it looks up or updates
+	Target string   // the chain that it jumps or goes to, if any
+	Wire   []byte   // NFTA_RULE_EXPRESSIONS
+	ID     uint64   // a hash of the rule; see [Identify]
 
 	// The encoding for kernels that lack an expression of Wire; nil if Wire works everywhere.
 	compat   []byte

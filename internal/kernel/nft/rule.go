@@ -28,6 +28,7 @@ var rules Interner[uint64, Rule]
 // NewRule joins clauses into a rule. It panics if an expression cannot be encoded.
 func NewRule(comment string, clauses ...Clause) *Rule {
 	var text, sets []string
+	var target string
 	var wire Attrs
 	var compat Attrs // the encoding for kernels without the queue expression; nil if the rule does not queue
 	var exprs []expr.Any
@@ -42,6 +43,8 @@ func NewRule(comment string, clauses ...Clause) *Rule {
 		switch e := e.(type) {
 		case *expr.Lookup:
 			sets = append(sets, e.SetName)
+		case *expr.Verdict:
+			target = e.Chain
 		case *expr.Dynset:
 			sets = append(sets, e.SetName)
 		}
@@ -58,7 +61,7 @@ func NewRule(comment string, clauses ...Clause) *Rule {
 	id := Identify(wire, []byte(comment))
 	return rules.Get(id, func() *Rule {
 		// The rule is long-lived, so its buffers are cloned to drop their spare capacity.
-		r := &Rule{Text: strings.Join(text, " "), Comment: comment, Sets: sets, Wire: bytes.Clone(wire), ID: id}
+		r := &Rule{Text: strings.Join(text, " "), Comment: comment, Sets: sets, Target: target, Wire: bytes.Clone(wire), ID: id}
 		r.cgroups = slices.ContainsFunc(exprs, func(e expr.Any) bool { _, is := e.(*expr.Socket); return is })
 		if compat != nil {
 			r.compat = bytes.Clone(compat)

@@ -50,6 +50,11 @@ func enforced(sides policy.Sides, host string) ruleset.Spec {
 	return ruleset.Spec{Mode: policy.Enforce, Sides: sides, Interfaces: []ruleset.Interface{Interface(host)}}
 }
 
+func ipv4Only(spec ruleset.Spec) ruleset.Spec {
+	spec.Interfaces[0].Addrs = spec.Interfaces[0].Addrs[:1]
+	return spec
+}
+
 // Goldens lists the specs that have golden files: one for the namespace's table and one for the guard.
 var Goldens = []struct {
 	Name string
@@ -118,6 +123,18 @@ var Goldens = []struct {
 		Resolvers:  []netip.Addr{netip.MustParseAddr("10.1.0.53")},
 		Hear:       true,
 	}},
+	{"enforce-ipv4", ipv4Only(enforced(sample.Both(
+		sample.Egress(sample.Entry("10.1.0.8", identity.TCP, 8000, 9000)),
+		sample.Ingress(sample.Entry("fe80::1", identity.AnyProtocol, 0, 0)),
+	), "host0"))},
+	{"enforce-blocks", ipv4Only(enforced(sample.Egress(
+		sample.Entry("0.0.0.0/0", identity.TCP, 443, 443),
+		sample.Entry("10.0.0.0/23", identity.UDP, 5000, 6000),
+		sample.Entry("10.0.2.0/24", identity.UDP, 5000, 6000),
+		sample.Entry("10.2.0.0/15", identity.SCTP, 0, 65535),
+		sample.Entry("::/0", identity.TCP, 443, 443),
+		sample.Entry("2001:db8::/45", identity.UDP, 53, 53),
+	), "host0"))},
 	{"detour-bridge", ruleset.Spec{
 		Mode:       policy.Enforce,
 		Sides:      sample.Shop(),
