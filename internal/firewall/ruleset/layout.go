@@ -3,6 +3,7 @@ package ruleset
 import (
 	"net/netip"
 	"slices"
+	"strings"
 
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
 	"github.com/bulkhead-firewall/bulkhead/policy"
@@ -14,7 +15,7 @@ type layout [2][2]sideLayout
 
 // sideLayout is the layout of one direction and family.
 type sideLayout struct {
-	open    bool // the side is not isolated, so it has no permissions
+	open    bool // the side allows everything, so it has no sets at all
 	omitted setKinds
 	blocks  inlineBlocks // the contents of the omitted set of blocks; every other omitted set is empty
 }
@@ -63,7 +64,7 @@ func (spec Spec) smallestLayout() layout {
 
 func (spec Spec) smallestSide(d policy.Direction, s Family) (out sideLayout) {
 	if !Isolates(spec, d) {
-		return sideLayout{open: true}
+		return sideLayout{open: spec.denies(d, s.V6) == 0}
 	}
 	entries := spec.side(d).Entries
 	omitIfEmpty := func(kind setKinds, form policy.Form) {
@@ -88,7 +89,7 @@ func (spec Spec) smallestSide(d policy.Direction, s Family) (out sideLayout) {
 	return out
 }
 
-// commonWith returns l without the omissions that o lacks. In that layout, a side that is isolated in both can change
+// commonWith returns l without the omissions that o lacks. In that layout, a side that is filtered in both can change
 // from one policy to the other by elements alone.
 func (l layout) commonWith(o layout) layout {
 	return newLayout(func(d policy.Direction, s Family) sideLayout {
@@ -111,7 +112,7 @@ func layoutOf(rs *Ruleset) layout {
 		return rs.spec.layout
 	}
 	for _, t := range rs.Tables {
-		if !IsGuardTable(t) && hasPermissions(t) {
+		if !IsGuardTable(t) && (hasPermissions(t) || tableDenies(t)) {
 			return readLayout(t)
 		}
 	}
@@ -122,7 +123,8 @@ func layoutOf(rs *Ruleset) layout {
 func readLayout(t *nft.Table) layout {
 	return newLayout(func(d policy.Direction, s Family) (out sideLayout) {
 		if !tableIsolates(t, d) {
-			return sideLayout{open: true}
+			denies := func(set *nft.Set) bool { return strings.HasPrefix(set.Name, d.String()+s.Digit()+DenySuffix) }
+			return sideLayout{open: !slices.ContainsFunc(t.Sets, denies)}
 		}
 		for i, suffix := range setSuffixes {
 			if t.Set(d.String()+s.Digit()+suffix) == nil {

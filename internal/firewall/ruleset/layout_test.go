@@ -40,7 +40,7 @@ func TestIntervalSetsOnlyIfNeeded(t *testing.T) {
 	}
 }
 
-// In every step of a change, the tables hold all permissions of that step's policy, and lack nothing that a rule uses.
+// In every step of a change, the tables hold that step's permissions and denials, and everything that a rule uses.
 func TestLayoutsAreComplete(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(1, 2))
 	active := &ruleset.Ruleset{}

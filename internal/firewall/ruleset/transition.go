@@ -16,11 +16,14 @@ import (
 // groups or the layout. New groups and sets are created first, policy then changes by elements alone, and the groups and
 // sets that are no longer needed are removed last. The first and the last step change no verdict.
 func StepsTo(active, want *Ruleset) (steps []*Ruleset, switchAt int) {
-	if want.spec.Mode != policy.Enforce || !slices.ContainsFunc(active.Tables, hasPermissions) {
+	if want.spec.Mode != policy.Enforce {
 		return appendTransition(nil, active, want)
 	}
 	groups := GroupsIn(active.Tables...)
 	wanted := GroupsIn(want.Tables...)
+	if !slices.ContainsFunc(active.Tables, hasPermissions) { // no permission can move between sets
+		groups = wanted
+	}
 	oldAndNew := sortGroups(slices.Concat(groups, wanted))
 	addsGroups := len(oldAndNew) > len(groups)
 	activeLayout := layoutOf(active)
