@@ -43,6 +43,7 @@ var cases = []testCase{
 // namedCases run only if they are named.
 var namedCases = []testCase{
 	{"footprint", measureFootprint},
+	{"blocks", measureBlocks},
 	{"saturated", measureSaturated},
 	{"age", measureAge},
 }
