@@ -16,10 +16,12 @@ func TestReadmeFigures(t *testing.T) {
 		values      = "deploy/helm/bulkhead/values.yaml"
 	)
 
-	// The table has the CPU time without rules divided by that with rules.
-	overhead := func(pairs string) string {
-		ratio := number(t, figure(t, performance, `\| Bulkhead, `+pairs+` allowed pairs \| ([\d.]+) \|`))
-		return fmt.Sprintf("%.0f %% more CPU", 100/ratio-100)
+	connection := number(t, figure(t, performance, `\| CPU per new TCP connection, relative to no engine \| ([\d.]+) \|`))
+	ratio := func(pairs string) string {
+		return figure(t, performance, `\| Bulkhead, `+pairs+` allowed pairs \| ([\d.]+) \|`)
+	}
+	if few, many := ratio("10"), ratio("100,000"); few != many {
+		t.Errorf("the ratio is %s with 10 peers and %s with 100,000; the README says that they are the same", few, many)
 	}
 
 	// Both pods of a node have a cleanup container.
@@ -48,8 +50,7 @@ func TestReadmeFigures(t *testing.T) {
 		"Linux " + figure(t, "docs/reference/kernels.md", `SO_NETNS_COOKIE, Linux ([\d.]+)`) + " or newer",
 		"Kubernetes " + figure(t, "deploy/helm/bulkhead/Chart.yaml", `kubeVersion: ">=(\d+\.\d+)`) + " or newer",
 		"[" + figure(t, "docs/contributing/lab.md", `all (\d+) specs pass`) + " specs]",
-		"[" + overhead("10"),
-		"[" + overhead("100,000"),
+		fmt.Sprintf("[%.0f %% more CPU", 100*connection-100),
 		fmt.Sprintf("Plan for %.0f MiB", memory),
 		"up to " + figure(t, performance, `up to ([\d,]+) pods.*the chart's default`) + " pods",
 		fmt.Sprintf("all %.0f calls", learned),
