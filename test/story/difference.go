@@ -49,13 +49,15 @@ func (d difference) place() string {
 }
 
 // recursAs reports whether another play has the same difference. A word in which the previous release does not agree with
-// itself depends on timing, such as which of several concurrent calls an alert names.
+// itself depends on timing, such as which of several concurrent calls an alert names. So does an element that each
+// release has once without the other.
 func (d difference) recursAs(again difference) bool {
 	want, _ := d.texts()
 	wantAgain, _ := again.texts()
 	isWord := !strings.ContainsAny(want, " \n") && !alertID.MatchString(want)
 	varies := isWord && withoutVaryingParts(want) != withoutVaryingParts(wantAgain) && d.got != nil
-	return again.place() == d.place() && !varies
+	isReversed := d.want == nil && again.got == nil || d.got == nil && again.want == nil
+	return again.place() == d.place() && !varies && !isReversed
 }
 
 func (d difference) String() string {
