@@ -25,6 +25,8 @@ type ServiceLookups struct {
 	StartSeen  bool     `json:"startSeen,omitempty"`  // its lookups were seen from the start of a workload
 	Open       string   `json:"open,omitempty"`       // why no list can restrict its lookups
 
+	Unaffected bool `json:"unaffected,omitempty"` // nodes are missing, but it has not run on them
+
 	Names     []string `json:"names,omitempty"`     // existing names that it looked up, and that no lasting dnsName rule has
 	Requested []string `json:"requested,omitempty"` // names that it looked up, and that a policy or shadow denies
 	Blocked   []string `json:"blocked,omitempty"`   // those of Requested to which policy denies every recorded call

@@ -67,6 +67,10 @@ func (n *Node) connectFlows(e env.Env) {
 			detectors.NewHost{Config: e.Config, Graph: n.Observer.Graph},
 			&detectors.Protocols{Env: e, Dataplane: n.Dataplane, Observer: n.Observer, Detected: n.Alerting.ProtocolDetected},
 		},
+
+		KnowsPods:    n.Kubernetes.KnowsPods,
+		Announced:    n.Cluster.ServicesOf,
+		LastServices: n.Lives.LastServices,
 	})
 	n.History.Connect(record.Hooks{
 		Rules: n.Dataplane.Confirmed, Open: n.Attach.OpenRecords, Identify: n.Observer.OpenCalls, HasElder: n.Lives.HasElder,

@@ -16,8 +16,9 @@ import (
 const HeartbeatSuffix = "-graphs"
 
 const (
-	incompleteKey = "bulkhead.dev/incomplete"
-	pendingKey    = "bulkhead.dev/pending"
+	incompleteKey   = "bulkhead.dev/incomplete"
+	incompleteInKey = "bulkhead.dev/incomplete-in"
+	pendingKey      = "bulkhead.dev/pending"
 	// pendingBuckets is the number of groups into which namespaces are hashed.
 	pendingBuckets = 1024
 )
@@ -30,6 +31,8 @@ type Heartbeat struct {
 	ValidFor   time.Duration // the next one is overdue after this time
 	Incomplete bool          // some nodes did not report all of their connections
 	pending    []string      // the sorted hash buckets of the namespaces with unwritten changes
+
+	incompleteIn []string // the same of the namespaces that Incomplete concerns; empty for all
 }
 
 func bucketOf(namespace string) string {
@@ -39,11 +42,26 @@ func bucketOf(namespace string) string {
 }
 
 // AddPending records that a change in a namespace is not written yet.
-func (h *Heartbeat) AddPending(namespace string) {
+func (h *Heartbeat) AddPending(namespace string) { h.pending = withBucket(h.pending, namespace) }
+
+func withBucket(sorted []string, namespace string) []string {
 	bucket := bucketOf(namespace)
-	if i, found := slices.BinarySearch(h.pending, bucket); !found {
-		h.pending = slices.Insert(h.pending, i, bucket)
+	if i, found := slices.BinarySearch(sorted, bucket); !found {
+		return slices.Insert(sorted, i, bucket)
 	}
+	return sorted
+}
+
+// AddIncomplete records that connections of a namespace may be missing.
+func (h *Heartbeat) AddIncomplete(namespace string) {
+	if !h.IsIncomplete(namespace) {
+		h.Incomplete, h.incompleteIn = true, withBucket(h.incompleteIn, namespace)
+	}
+}
+
+// IsIncomplete reports whether connections of a namespace may be missing.
+func (h *Heartbeat) IsIncomplete(namespace string) bool {
+	return h.Incomplete && (len(h.incompleteIn) == 0 || slices.Contains(h.incompleteIn, bucketOf(namespace)))
 }
 
 // Pending reports whether a change in a namespace may not be written yet.
@@ -62,9 +80,13 @@ func (h *Heartbeat) Lease(name string) *coordinationv1.Lease {
 	return &coordinationv1.Lease{
 		TypeMeta: metav1.TypeMeta{APIVersion: "coordination.k8s.io/v1", Kind: "Lease"},
 		ObjectMeta: metav1.ObjectMeta{
-			Namespace:   namespace,
-			Name:        name,
-			Annotations: map[string]string{incompleteKey: strconv.FormatBool(h.Incomplete), pendingKey: strings.Join(h.pending, " ")},
+			Namespace: namespace,
+			Name:      name,
+			Annotations: map[string]string{
+				incompleteKey:   strconv.FormatBool(h.Incomplete),
+				incompleteInKey: strings.Join(h.incompleteIn, " "),
+				pendingKey:      strings.Join(h.pending, " "),
+			},
 		},
 		Spec: coordinationv1.LeaseSpec{
 			RenewTime:            ptr.To(metav1.NewMicroTime(h.At)),
@@ -76,9 +98,10 @@ func (h *Heartbeat) Lease(name string) *coordinationv1.Lease {
 // HeartbeatOf is the inverse of [Heartbeat.Lease].
 func HeartbeatOf(l *coordinationv1.Lease) Heartbeat {
 	return Heartbeat{
-		At:         ptr.Deref(l.Spec.RenewTime, metav1.MicroTime{}).Time,
-		ValidFor:   time.Duration(ptr.Deref(l.Spec.LeaseDurationSeconds, 0)) * time.Second,
-		Incomplete: l.Annotations[incompleteKey] != "false",
-		pending:    strings.Fields(l.Annotations[pendingKey]),
+		At:           ptr.Deref(l.Spec.RenewTime, metav1.MicroTime{}).Time,
+		ValidFor:     time.Duration(ptr.Deref(l.Spec.LeaseDurationSeconds, 0)) * time.Second,
+		Incomplete:   l.Annotations[incompleteKey] != "false",
+		pending:      strings.Fields(l.Annotations[pendingKey]),
+		incompleteIn: strings.Fields(l.Annotations[incompleteInKey]),
 	}
 }

@@ -45,6 +45,7 @@ type Input struct {
 
 	Services   *directory.Directory           // of State.View; without it, no service is gone
 	Resolve    func(*flow.Edge) simulate.Edge // replaces [resolve.SeenEdge]
+	Absences   state.Absences                 // unlike Gaps, each concerns only some services
 	Protection map[identity.Service]state.Service
 	Counted    func(policy.Key) *api.PolicyStats // without counts, no rule is called unused
 	// OnlySelected means that State lacks the policies of the other services, so that no pair includes one of them.
@@ -64,6 +65,7 @@ type survey struct {
 	services []identity.Service // all of them, sorted
 	selected map[identity.Service]bool
 	notes    []string // about the names in the request
+	gaps     []string // why edges of the selected services may be missing
 
 	hostNetwork []*identity.Workload
 	imageLimits func() map[identity.Service][]string // see [survey.findImageLimits]
@@ -86,7 +88,7 @@ func Of(in *Input, r api.ExposureRequest) (api.Exposure, error) {
 		return api.Exposure{}, err
 	}
 
-	out := api.Exposure{Services: []api.ServiceExposure{}, Limits: append(s.notes, s.limits()...), Incomplete: in.Gaps}
+	out := api.Exposure{Services: []api.ServiceExposure{}, Limits: append(s.notes, s.limits()...), Incomplete: s.gaps}
 	rows := map[identity.Service]*api.ServiceExposure{}
 	worst := map[string]permission{}
 	for service := range s.selected {
@@ -133,6 +135,7 @@ func newSurvey(in *Input, r api.ExposureRequest) (_ *survey, err error) {
 	if err := s.selectServices(r); err != nil {
 		return nil, err
 	}
+	s.gaps = slices.Concat(in.Gaps, in.Absences.GapsOf(func(service identity.Service) bool { return s.selected[service] }))
 	s.indexTraffic()
 
 	both := []networkingv1.PolicyType{networkingv1.PolicyTypeIngress, networkingv1.PolicyTypeEgress}

@@ -267,7 +267,7 @@ func (s *survey) lastRun(job *effect.Party) (last time.Time) {
 // unusedSince returns since when a part is known to be unused, or nil if that is less than idle. An open connection keeps
 // its edge current, so a pool counts as use. lastOfRule is the latest use of any part of its rule.
 func (s *survey) unusedSince(x *part, f *finding, lastOfRule time.Time, idle time.Duration) *time.Time {
-	unknown := idle == 0 || s.Counted == nil || len(s.Gaps) > 0 || (f.needed && !f.used)
+	unknown := idle == 0 || s.Counted == nil || len(s.gaps) > 0 || (f.needed && !f.used)
 	if unknown || !f.grants || f.spared {
 		return nil
 	}

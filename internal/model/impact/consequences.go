@@ -59,6 +59,9 @@ func Describe(c api.Consequence, show func(string) string) string {
 	case api.ConsequenceKeepsOpen:
 		return "allow " + callText(*c.Call, show) + " by the rule " + c.Cause + ", although you have denied it"
 	case api.ConsequenceIncomplete:
+		if c.Service != "" {
+			return "rely on an incomplete preview of " + service + ": " + c.Cause
+		}
 		return "rely on an incomplete preview: " + c.Cause
 	case api.ConsequenceEnforces:
 		return "enforce " + service

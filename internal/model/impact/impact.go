@@ -31,7 +31,8 @@ type Evidence struct {
 	Planned     []flow.Edge // the edges that a user has allowed, and that have had no traffic
 	Unseen      []declared.Dependency
 	NotReady    map[identity.Service]string // why a service has not been observed enough
-	Gaps        []string                    // why edges may be missing
+	Gaps        []string                    // why edges of any service may be missing
+	Absences    state.Absences              // the missing nodes that concern only some services
 	Unread      []string                    // why Unseen may be incomplete
 	Quarantines state.Quarantines           // the quarantines of all nodes; if nil, those of the plan's state apply
 
@@ -41,6 +42,9 @@ type Evidence struct {
 	// PoliciesUnknown means that the policies before the change are not known. An edge then counts as allowed by them
 	// if it has ever passed.
 	PoliciesUnknown bool
+
+	// HidesNodes omits the risks that name nodes, for a reader who may not be allowed to see those.
+	HidesNodes bool
 
 	// Resolve replaces [resolve.SeenEdge] if View alone does not identify the ends of the edges.
 	Resolve func(*flow.Edge) simulate.Edge
@@ -62,6 +66,9 @@ func WithReport(p *change.Plan, ev *Evidence, namespace string) (api.Preview, si
 	c := comparison{Plan: p, Evidence: *ev}
 	if c.Resolve == nil {
 		c.Resolve = func(e *flow.Edge) simulate.Edge { return resolve.SeenEdge(ev.View, e) }
+	}
+	if c.HidesNodes {
+		c.Unread = nil
 	}
 	c.briefWorld = c.World
 	if c.World == nil {
@@ -104,6 +111,7 @@ func WithReport(p *change.Plan, ev *Evidence, namespace string) (api.Preview, si
 	}
 
 	out.Consequences = slices.Concat(ofCalls(&out), lookups, plans, c.overriddenDenials(), OfServices(p, c.namespace))
+	c.addAbsences(&out)
 	for _, x := range OfKind(out.Consequences, api.ConsequenceEnforces) {
 		out.NewlyEnforced = append(out.NewlyEnforced, x.Service)
 	}

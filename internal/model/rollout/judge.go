@@ -55,7 +55,8 @@ func (r *Run) Unintended(ctx context.Context, step *Step, p api.Preview) []api.C
 		IsStopped: r.Facts.isStopped,
 		Accepts: func(c api.Consequence) bool {
 			wasAccepted := slices.ContainsFunc(step.accepted, func(o api.Consequence) bool {
-				return o.Kind == c.Kind && (c.Call == nil || SameEdge(*o.Call, *c.Call))
+				coversService := o.Service == "" || o.Service == c.Service
+				return o.Kind == c.Kind && coversService && (c.Call == nil || SameEdge(*o.Call, *c.Call))
 			})
 			isAnswered := (c.Kind == breaks || c.Kind == breaksPlanned) && r.decidedAgainst(ctx, *c.Call)
 			return wasAccepted || isAnswered || (step.expects != nil && step.expects(c))
@@ -148,6 +149,8 @@ func (r *Run) causing(step *Step, c api.Consequence) []string {
 		switch {
 		case c.Call != nil:
 			return !touches(*c.Call, service)
+		case c.Kind == incomplete:
+			return service != c.Service
 		case c.Kind == endsEnforcement:
 			return r.Facts.ModeOf(service).Mode != enforceMode
 		}

@@ -97,7 +97,7 @@ func (f *Facts) lookupObstacle(o *Options, row api.ServiceLookups, missing []api
 		return quoted(row.Open)
 	case row.Problem != "":
 		return quoted(row.Problem)
-	case len(missing) > 0 && !accepts(o.Accept, RiskIncomplete, row.Service):
+	case len(missing) > 0 && !row.Unaffected && !accepts(o.Accept, RiskIncomplete, row.Service):
 		return Sayf("the lookups on %s %s are unknown: %s; to accept that risk, add --accept %s",
 			f.Words.Node(), missing[0].Node, quoted(missing[0].Reason), RiskIncomplete)
 	case !row.StartSeen:

@@ -76,7 +76,7 @@ func (g *Graphs) checkHeartbeat(ctx context.Context, name string, n *namespace) 
 	if beat.Pending(n.name) {
 		gaps = append(gaps, "recent changes in namespace "+n.name+" are not published yet; try again in a minute")
 	}
-	if beat.Incomplete {
+	if beat.IsIncomplete(n.name) {
 		gaps = append(gaps, "some nodes did not report all of their connections"+remedy)
 	}
 	return gaps

@@ -113,10 +113,10 @@ func (p *Publisher) round(ctx context.Context) (time.Duration, error) {
 			return retryAfter, err
 		}
 	}
-	absent := len(p.Cluster.AbsentNodes())
-	p.updateSurvey(ctx, absent)
+	absent := p.Cluster.AbsentNodes()
+	p.updateSurvey(ctx, len(absent))
 
-	heartbeat := servicegraph.Heartbeat{At: p.Now(), Incomplete: absent+len(p.survey.Gaps) > 0}
+	heartbeat := p.newHeartbeat(absent)
 	var writeErr error
 	if in := p.inputs(); !p.last.holds(in, heartbeat.At) {
 		writeErr = p.compareAndWrite(ctx, in, &heartbeat)
@@ -125,6 +125,23 @@ func (p *Publisher) round(ctx context.Context) (time.Duration, error) {
 	elapsed := max(p.Now().Sub(heartbeat.At), 0)
 	heartbeatErr := p.writeHeartbeat(ctx, &heartbeat)
 	return p.last.interval - elapsed, cmp.Or(heartbeatErr, writeErr)
+}
+
+// newHeartbeat returns a heartbeat with the gaps of the last survey, and those of the nodes that are absent now.
+func (p *Publisher) newHeartbeat(absent []string) servicegraph.Heartbeat {
+	for _, a := range p.survey.Absences {
+		absent = append(absent, a.Node)
+	}
+	servicesOn := p.Observer.ServicesOn(absent)
+	concernsAll := slices.ContainsFunc(absent, func(node string) bool { return servicesOn[node] == nil })
+
+	heartbeat := servicegraph.Heartbeat{At: p.Now(), Incomplete: concernsAll || len(p.survey.Gaps) > 0}
+	for _, services := range servicesOn {
+		for s := range services {
+			heartbeat.AddIncomplete(s.Namespace)
+		}
+	}
+	return heartbeat
 }
 
 // compareAndWrite writes the changed objects, and adds the namespaces that still wait to the heartbeat. It returns the
@@ -167,7 +184,7 @@ func (p *Publisher) updateSurvey(ctx context.Context, absent int) {
 		absentNodes: absent,
 		routes:      digestOf(routes).sum,
 	}
-	if p.survey != nil && age < surveyEvery && current == p.extent && len(p.survey.Gaps) == 0 {
+	if p.survey != nil && age < surveyEvery && current == p.extent && len(p.survey.Gaps)+len(p.survey.Absences) == 0 {
 		return
 	}
 

@@ -3,7 +3,7 @@ package shadow
 import (
 	"context"
 	"crypto/sha256"
-	"slices"
+	"sync"
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
@@ -48,6 +48,7 @@ type Counts struct {
 	same     api.PolicyForce       // the nodes that have these policies, and their workloads
 	differ   map[string]difference // nodes whose policies differ from these
 	used     map[string]*use
+	stakes   func() map[string]*stake // see [Counts.findStakes]
 }
 
 // difference describes a node whose policies are not the ones that were counted.
@@ -66,6 +67,7 @@ func (tr *Tracker) Collect(ctx context.Context, nodes string) (*Counts, error) {
 		differ:   map[string]difference{},
 		used:     map[string]*use{},
 	}
+	c.stakes = sync.OnceValue(c.findStakes)
 	if nodes != api.AllNodes && !tr.hub.Alone() {
 		c.only = nodes
 	}
@@ -111,21 +113,6 @@ func (c *Counts) Totals(ref store.PolicyRef) (passed, denied, opened uint64) {
 		return e.Passed, e.Denied, e.Opened
 	}
 	return 0, 0, 0
-}
-
-// uncounted names the nodes that may have traffic for a policy and did not count it. A file of policyDir applies
-// only to the nodes that have it.
-func (c *Counts) uncounted(ref store.PolicyRef) []string {
-	out := c.Gaps()
-	if isReplicated(c.policies.ByRef[ref].From) {
-		for node, n := range c.differ {
-			if n.lacks[ref.StoreKey()] && n.workloads > 0 {
-				out = append(out, node)
-			}
-		}
-	}
-	slices.Sort(out)
-	return out
 }
 
 func (c *Counts) add(node string, n nodeCounts) {

@@ -51,7 +51,7 @@ func (b *backoff) due(now time.Time) bool {
 
 // Run exchanges summaries until ctx ends, and then sends the last one. Gossip must outlast it.
 func (l *Tracker) Run(ctx context.Context) error {
-	if l.env.Config.Cluster == nil || l.env.Config.History.Days == 0 {
+	if !l.isEnabled() {
 		return nil
 	}
 	for l.history.Progress().Born.IsZero() {
@@ -63,6 +63,10 @@ func (l *Tracker) Run(ctx context.Context) error {
 	_ = routine.Every(ctx, roundEvery, func() { l.round(ctx) })
 	l.stop(ctx)
 	return nil
+}
+
+func (l *Tracker) isEnabled() bool {
+	return l.env.Config.Cluster != nil && l.env.Config.History.Days != 0
 }
 
 func (l *Tracker) stop(ctx context.Context) {

@@ -3,7 +3,6 @@ package observe
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"maps"
 	"net/netip"
 	"slices"
@@ -13,6 +12,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/declared"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/routes"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/learn/learned"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/fanout"
 	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
@@ -26,6 +26,7 @@ type Report struct {
 	Gaps       []string     // why the node's edges may be incomplete
 	Unread     string       // why declared dependencies may be missing
 	Ledger     uint64       `json:",omitempty"` // the sum of the node's copy
+	Missing    string       `json:"-"`          // why the node did not answer
 }
 
 // ServiceReport describes the local workloads of a service.
@@ -47,7 +48,8 @@ type Evidence struct {
 	Routes       []routes.Route
 	CronJobs     []identity.Workload           // one for each
 	RouteParents map[identity.Service][]string // the IngressClasses and Gateways that each controller serves, sorted
-	Gaps         []string                      // why edges may be missing, sorted
+	Gaps         []string                      // why edges of any service may be missing, sorted
+	Absences     state.Absences                // the missing nodes that concern only some services
 	Unread       []string                      // why Unseen may be incomplete
 
 	ledgers map[uint64]string // a node for each [Report.Ledger]
@@ -143,16 +145,19 @@ func (ob *Observer) Evidence(ctx context.Context) *Evidence {
 	if err != nil {
 		out.Unread = append(out.Unread, "routes were not checked: "+err.Error())
 	}
-	for _, node := range slices.Sorted(maps.Keys(reports)) {
+	nodes := slices.Sorted(maps.Keys(reports))
+	answered := func(node string) bool { return reports[node].Missing == "" }
+	concerned := ob.ServicesOn(slices.DeleteFunc(slices.Clone(nodes), answered))
+	for _, node := range nodes {
 		r := reports[node]
-		out.add(node, &r)
+		out.add(node, &r, concerned[node])
 		if node != ob.cfg.Node {
 			out.ledgers[r.Ledger] = node
 		}
 		refs = append(refs, r.References...)
 	}
-	out.Gaps = abridged(out.Gaps)
-	out.Unread = abridged(out.Unread)
+	out.Gaps = state.Abridged(out.Gaps)
+	out.Unread = state.Abridged(out.Unread)
 	ob.ReviewNow()
 	graph := ob.AllEdges()
 	combined := graph != ob.Graph // Report has already listed the gaps of the local graph
@@ -184,18 +189,9 @@ func addNonMembers(reports map[string]Report, view *identity.View, roster *fanou
 		lacksReport := exists && !reported && roster.OfListed(w.Node) != fanout.NodeRemoved
 		onPodNetwork := w.Source == identity.SourceKube && !w.HostNetwork && len(w.Addrs) > 0
 		if lacksReport && onPodNetwork {
-			reports[w.Node] = Report{Gaps: []string{"it runs pods but is not a gossip member, so its connections are unknown"}}
+			reports[w.Node] = Report{Missing: "it runs pods but is not a gossip member, so its connections are unknown"}
 		}
 	}
-}
-
-// abridged keeps a list of one line per node readable in a large cluster.
-func abridged(lines []string) []string {
-	const shown = 20
-	if len(lines) <= shown {
-		return lines
-	}
-	return append(lines[:shown], fmt.Sprintf("and %d more", len(lines)-shown))
 }
 
 // rememberAccepted records the labels of CronJobs that have an accepted dependency, so that rules can select them
@@ -220,8 +216,13 @@ func (ob *Observer) rememberAccepted(edges []flow.Edge, jobs []identity.Workload
 	}
 }
 
-// add merges the report of a node into the evidence.
-func (ev *Evidence) add(node string, r *Report) {
+// add merges the report of a node into the evidence. concerned has the services of a missing node, if they are known.
+func (ev *Evidence) add(node string, r *Report, concerned map[identity.Service]bool) {
+	if gap := "node " + node + ": " + r.Missing; concerned != nil {
+		ev.Absences = append(ev.Absences, state.Absence{Node: node, Gap: gap, Services: concerned})
+	} else if r.Missing != "" {
+		ev.Gaps = append(ev.Gaps, gap)
+	}
 	for _, s := range r.Services {
 		s.addTo(ev.Services)
 	}

@@ -82,6 +82,12 @@ type Hooks struct {
 	Declared func(context.Context) ([]declared.Reference, error)
 	// LearnOpen passes the open connections of local workloads to HandleRecord, and describes any failures.
 	LearnOpen func() []string
+	// KnowsPods reports whether the index follows the pods of the Kubernetes API.
+	KnowsPods func() bool
+	// Announced returns the services of the workloads that another node has last published.
+	Announced func(node string) []identity.Service
+	// LastServices returns the services that the history has for a node since it last answered, and that time.
+	LastServices func(node string) (_ []identity.Service, answered time.Time, complete bool)
 	// Detectors examine each record.
 	Detectors []Detector
 	// Counted receives each record that counts in the graph.

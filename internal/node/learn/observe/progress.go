@@ -55,13 +55,14 @@ func (ob *Observer) learning(ev *Evidence) api.Learning {
 		}
 		out.Services = append(out.Services, row)
 	}
+	gaps := gapsIn("")
 	if len(services) > 0 { // the busiest services dominate the total, so readiness is decided per service
-		out.All.Ready = notReadyCount == 0 && len(ev.Gaps) == 0
+		out.All.Ready = notReadyCount == 0 && len(gaps) == 0
 		out.All.Missing = ev.Gaps
 	}
 	if notReadyCount > 0 {
 		notReady := fmt.Sprintf("not ready: %d of %s", notReadyCount, count.Of(len(services), "service", "services"))
-		out.All.Missing = append([]string{notReady}, ev.Gaps...)
+		out.All.Missing = append([]string{notReady}, gaps...)
 	}
 	switch {
 	case total.Held > 0 || len(unseen) > 0:

@@ -21,7 +21,7 @@ import (
 // Review lists the edges that await a decision, and earlier decisions.
 func (ob *Observer) Review(ctx context.Context) (api.Review, error) {
 	ev := ob.Evidence(ctx)
-	out := api.Review{Held: []api.HeldEdge{}, Incomplete: slices.Concat(ev.Gaps, ev.Unread)}
+	out := api.Review{Held: []api.HeldEdge{}, Incomplete: slices.Concat(ev.GapsIn(""), ev.Unread)}
 	for _, d := range ev.Unseen {
 		if !d.Inferred() {
 			out.Unseen = append(out.Unseen, dependencyRow(d))

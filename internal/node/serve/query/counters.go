@@ -7,6 +7,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/flow"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/learn/learned"
 	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
 )
@@ -41,8 +42,9 @@ func (q *Service) currentEdges(ctx context.Context) ([]flow.Edge, error) {
 	return slices.DeleteFunc(graph.Edges(), func(e flow.Edge) bool { return e.Unanswered() || e.Last.IsZero() }), err
 }
 
-// updateLastUse asks all nodes when they last saw each edge. It returns a gap for each node that does not answer.
-func (q *Service) updateLastUse(ctx context.Context, edges []flow.Edge) (gaps []string) {
+// updateLastUse asks all nodes when they last saw each edge. It returns a gap for each node that does not answer,
+// unless its absence is known.
+func (q *Service) updateLastUse(ctx context.Context, edges []flow.Edge, known state.Absences) (gaps []string) {
 	byKey := map[flow.Key]*flow.Edge{}
 	for i := range edges {
 		byKey[edges[i].Key] = &edges[i]
@@ -58,7 +60,8 @@ func (q *Service) updateLastUse(ctx context.Context, edges []flow.Edge) (gaps []
 		return []string{"the last use of calls is unknown: " + err.Error()}
 	}
 	for _, m := range coverage.Missing {
-		if !m.Idle {
+		isKnown := slices.ContainsFunc(known, func(a state.Absence) bool { return a.Node == m.Node })
+		if !m.Idle && !isKnown {
 			gaps = append(gaps, "the last use of calls on node "+m.Node+" is unknown: "+m.Reason)
 		}
 	}

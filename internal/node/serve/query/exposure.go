@@ -20,11 +20,11 @@ const shortIdle = 24 * time.Hour
 func (q *Service) Exposure(ctx context.Context, r api.ExposureRequest) (api.Exposure, error) {
 	var table *state.Table
 	var running sync.WaitGroup
-	running.Go(func() { table, _ = q.Protection.All(ctx) }) // ev.Gaps reports the nodes that do not answer
+	running.Go(func() { table, _ = q.Protection.All(ctx) }) // ev names the nodes that do not answer
 	ev := q.Observer.Evidence(ctx)
 	running.Wait()
 	if idle, err := time.ParseDuration(r.Idle); err == nil && idle < shortIdle { // exposure.Of reports an error
-		ev.Gaps = append(ev.Gaps, q.updateLastUse(ctx, ev.Edges)...)
+		ev.Gaps = append(ev.Gaps, q.updateLastUse(ctx, ev.Edges, ev.Absences)...)
 	}
 
 	in := &exposure.Input{
@@ -33,6 +33,7 @@ func (q *Service) Exposure(ctx context.Context, r api.ExposureRequest) (api.Expo
 		Unseen:     ev.Unseen,
 		Services:   q.directoryOf(ctx, ev.View, ev),
 		Gaps:       ev.Gaps,
+		Absences:   ev.Absences,
 		Now:        q.Now(),
 		Protection: table.Services(),
 		Generator: flow.Options{

@@ -114,10 +114,18 @@ func (q *Service) Lookups(ctx context.Context) (api.Lookups, error) {
 	universe := effect.NewUniverse(current.View, lasting)
 
 	blocked := impact.BlockedNames(current, q.Observer.Edges())
+	var silent []string
+	for _, m := range missing {
+		silent = append(silent, m.Node)
+	}
+	servicesOn := q.Observer.ServicesOn(silent)
+
 	out := api.Lookups{Services: []api.ServiceLookups{}, Missing: missing}
 	for _, service := range slices.Sorted(maps.Keys(members)) {
 		w := members[service][0]
 		row := lookupRow(current, w, nodes)
+		concerns := func(node string) bool { return servicesOn[node] == nil || servicesOn[node][w.Service] }
+		row.Unaffected = len(silent) > 0 && !slices.ContainsFunc(silent, concerns)
 		row.Ruled, row.Open = namedEgress(universe, lasting, w)
 		isBlocked := func(name string) bool { return blocked[impact.CalledName{Client: w.Service, Name: name}] }
 		row.Names = sortedWithout(row.Names, func(name string) bool {

@@ -46,7 +46,7 @@ func (q *Service) Patch(ctx context.Context, r api.PatchRequest) (api.Patch, err
 		b.Accept(service, q.Observer.AcceptedWithoutRule(ev, service))
 	}
 	if r.Handover != "" {
-		for _, gap := range ev.Gaps {
+		for _, gap := range ev.GapsIn("") {
 			b.Obstaclef("calls may be missing: %s", gap)
 		}
 	}

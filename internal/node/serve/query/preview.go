@@ -88,7 +88,7 @@ func (q *Service) survey(ctx context.Context, withLookups bool) *impact.Evidence
 	if withLookups {
 		running.Go(func() { names = q.lookedUp(ctx) })
 	}
-	running.Go(func() { table, _ = q.Protection.All(ctx) }) // ev.Gaps reports the nodes that do not answer
+	running.Go(func() { table, _ = q.Protection.All(ctx) }) // ev names the nodes that do not answer
 	ev := q.Observer.Evidence(ctx)
 	running.Wait()
 
@@ -107,6 +107,7 @@ func (q *Service) survey(ctx context.Context, withLookups bool) *impact.Evidence
 		LookedUp:    names,
 		Unseen:      ev.Unseen,
 		Gaps:        ev.Gaps,
+		Absences:    ev.Absences,
 		Unread:      ev.Unread,
 		NotReady:    q.Observer.NotReady(ev),
 		Quarantines: table.State.Quarantines,

@@ -57,7 +57,7 @@ func (q *Service) propose(ctx context.Context, r api.ProposalRequest, cannotAsk 
 	for s, report := range ev.Services {
 		o.Listening[s] = report.Listening
 	}
-	for _, gap := range ev.Gaps {
+	for _, gap := range ev.GapsIn(r.Namespace) {
 		o.Notes = append(o.Notes, "Incomplete: "+gap+".")
 	}
 	if text := q.Attach.DockerResolverWarning(); text != "" {

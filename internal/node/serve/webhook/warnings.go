@@ -101,16 +101,17 @@ func (w *Webhook) effects(ctx context.Context, c *request, p *change.Plan, would
 
 // describe is [Webhook.effects] for a given survey, which may not be current.
 func (w *Webhook) describe(c *request, p *change.Plan, survey *impact.Evidence, current bool, would string) []string {
+	evidence := w.query.Evidence(survey)
+	evidence.HidesNodes = true
+	shown := impact.Of(p, evidence, c.namespace())
+
 	var out []string
 	switch {
 	case !current:
 		out = append(out, "this preview is incomplete: some nodes did not report their recent connections in time; "+previewHint)
-	case len(survey.Gaps) > 0:
+	case len(shown.Incomplete) > 0:
 		out = append(out, "this preview is incomplete: the connections of some nodes are not fully known; "+previewHint)
 	}
-	evidence := w.query.Evidence(survey)
-	evidence.Unread = nil // it names nodes, which the author may not be allowed to see
-	shown := impact.Of(p, evidence, c.namespace())
 
 	// The other unintended consequences lead the lists that follow.
 	var others []string

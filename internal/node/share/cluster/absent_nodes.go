@@ -88,3 +88,19 @@ func (c *Member) missingAddrs() (out []netip.Addr) {
 	}
 	return out
 }
+
+// ServicesOf returns the services of the workloads that a node has last published, even if they have lost their identity.
+func (c *Member) ServicesOf(node string) (out []identity.Service) {
+	if c == nil {
+		return nil
+	}
+	for _, e := range c.State.Entries(node, gossip.Endpoints) {
+		if reserved(e.Key) {
+			continue
+		}
+		if w, err := decodeEndpoint(node, e.Key, e.Value); err == nil { // receiveEndpoint reports an error
+			out = append(out, c.named(w).Service)
+		}
+	}
+	return out
+}

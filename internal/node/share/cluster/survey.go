@@ -31,7 +31,7 @@ type edgesResponse struct {
 }
 
 // Survey fetches the current edges and a report from every other node. For a node that does not respond, the
-// report has only an entry in Gaps that says why.
+// report has only the reason.
 func (c *Member) Survey(ctx context.Context) map[string]observe.Report {
 	if c == nil {
 		return nil
@@ -64,7 +64,7 @@ func (c *Member) AbsentNodes() []string {
 	return down
 }
 
-func gap(text string) observe.Report { return observe.Report{Gaps: []string{text}} }
+func gap(text string) observe.Report { return observe.Report{Missing: text} }
 
 // Peers returns the other members that are present, and those that are missing.
 func (c *Member) Peers() (alive, down []string) {

@@ -151,3 +151,8 @@ func (k *API) announce(pod string) {
 		k.dataplane.Announce(w)
 	}
 }
+
+// KnowsPods reports whether the API server delivers the changes of pods.
+func (k *API) KnowsPods() bool {
+	return k != nil && k.source != nil && !k.isCutOff() && !k.source.Refused(live.Pods)
+}
