@@ -7,6 +7,7 @@ import (
 	"net/url"
 	"slices"
 	"strings"
+	"time"
 )
 
 const (
@@ -14,6 +15,8 @@ const (
 	HeaderNodes = "Bulkhead-Nodes"
 	// HeaderNamespace is a request header with the namespace of [WithNamespace]. Older daemons ignore it.
 	HeaderNamespace = "Bulkhead-Namespace"
+	// HeaderMaxAge is a request header with the time that has passed since that of [WithReportsSince], such as "1.5s".
+	HeaderMaxAge = "Bulkhead-Max-Age"
 	// HeaderCoverage is a response header with a Coverage as JSON.
 	HeaderCoverage = "Bulkhead-Coverage"
 	// EventCoverage is a stream event with a Coverage. It is sent whenever the coverage changes.
@@ -95,7 +98,25 @@ func NamespaceOf(ctx context.Context) string {
 	return namespace
 }
 
+type reportsSinceKey struct{}
+
+// WithReportsSince returns a context whose calls may reuse the reports that the daemon has requested from other nodes since
+// a time, so that the calls of one command share one survey. The daemon still asks the nodes on which a previewed change
+// could deny a call, and those whose rules are not confirmed. Older daemons always ask all nodes.
+func WithReportsSince(ctx context.Context, since time.Time) context.Context {
+	return context.WithValue(ctx, reportsSinceKey{}, since)
+}
+
+// ReportsSince returns the time of [WithReportsSince], or false if there is none.
+func ReportsSince(ctx context.Context) (time.Time, bool) {
+	since, ok := ctx.Value(reportsSinceKey{}).(time.Time)
+	return since, ok
+}
+
 func sendScope(req *http.Request) {
+	if since, ok := ReportsSince(req.Context()); ok { // an age is independent of the daemon's clock
+		req.Header.Set(HeaderMaxAge, time.Since(since).Truncate(time.Millisecond).String())
+	}
 	if namespace := NamespaceOf(req.Context()); namespace != "" && req.URL.Path == PathPreview {
 		req.Header.Set(HeaderNamespace, url.PathEscape(namespace))
 	}

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"net/http"
 	"net/url"
+	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 )
@@ -14,6 +15,9 @@ import (
 func withScope(ctx context.Context, w http.ResponseWriter, r *http.Request) context.Context {
 	if namespace, err := url.PathUnescape(r.Header.Get(api.HeaderNamespace)); err == nil && namespace != "" {
 		ctx = api.WithNamespace(ctx, namespace)
+	}
+	if age, err := time.ParseDuration(r.Header.Get(api.HeaderMaxAge)); err == nil {
+		ctx = api.WithReportsSince(ctx, time.Now().Add(-age))
 	}
 	node := r.Header.Get(api.HeaderNodes)
 	if node == "" {

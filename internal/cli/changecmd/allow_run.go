@@ -21,6 +21,7 @@ import (
 
 // decide shows the patch for an intent, and applies or writes it.
 func (a *app) decide(cmd *cobra.Command, d *decision) error {
+	cmd.SetContext(api.WithReportsSince(cmd.Context(), time.Now()))
 	_, err := a.CheckFolder(cmd.Context(), d.out, !d.Yes && !d.DryRun)
 	if err != nil {
 		return err

@@ -13,6 +13,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
@@ -65,6 +66,7 @@ type run struct {
 // Run takes the next steps of the selected services. It prints the report and returns it. A run
 // that stops midway does so too, with its error.
 func Run(ctx context.Context, env *cli.Env, o Options) (*rollout.Report, error) {
+	ctx = api.WithReportsSince(ctx, time.Now())
 	r := &run{flags: o, env: env, client: env.Client()}
 	r.Run = rollout.NewRun(o.Options, advisor{env})
 	r.History = env.RawClient().Records

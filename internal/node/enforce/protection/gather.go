@@ -8,6 +8,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/fanout"
 	"github.com/bulkhead-firewall/bulkhead/internal/rpc"
 )
 
@@ -72,8 +73,7 @@ func (s *Survey) gather(ctx context.Context, selected func(node string) bool) (m
 
 // query returns the reports of the selected nodes that respond within a time limit.
 func (s *Survey) query(ctx context.Context, selected func(node string) bool, limit time.Duration) (map[string]state.Report, api.Coverage) {
-	ctx, cancel := context.WithTimeout(ctx, limit)
-	defer cancel()
+	ctx = fanout.WithWait(ctx, limit)
 	reports := map[string]state.Report{}
 	coverage := s.report.GatherSome(ctx, selected, struct{}{}, func(node string, r state.Report) { reports[node] = r })
 	return reports, coverage

@@ -7,6 +7,9 @@ package protection
 
 import (
 	"context"
+	"maps"
+	"slices"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -30,7 +33,7 @@ type Survey struct {
 // New creates the Survey. Call Connect before using it.
 func New(node string, desired *desired.State, hub *fanout.Hub) *Survey {
 	s := &Survey{node: node, desired: desired, hub: hub}
-	s.report = fanout.Register(hub, "protection", func(context.Context, struct{}) (state.Report, error) { return s.local(), nil })
+	s.report = fanout.Reusing(fanout.Register(hub, "protection", func(context.Context, struct{}) (state.Report, error) { return s.local(), nil }))
 	return s
 }
 
@@ -44,8 +47,40 @@ func (s *Survey) All(ctx context.Context) (*state.Table, []api.MissingNode) {
 
 // Nodes is like All, but the table is valid only for the workloads of the selected nodes.
 func (s *Survey) Nodes(ctx context.Context, selected func(node string) bool) (*state.Table, []api.MissingNode) {
+	began := time.Now()
 	reports, missing := s.gather(ctx, selected)
-	return state.NewTable(s.desired.Snapshot(), reports), missing
+	table := state.NewTable(s.desired.Snapshot(), reports)
+	if _, reuses := api.ReportsSince(ctx); !reuses {
+		return table, missing
+	}
+
+	// A reused report may predate a change of the desired state, or the start of a workload.
+	doubted := s.doubtedNodes(table, selected)
+	if len(doubted) == 0 {
+		return table, missing
+	}
+	newer, stillMissing := s.gather(api.WithReportsSince(ctx, began), func(node string) bool { return doubted[node] })
+	maps.Copy(reports, newer)
+	missing = slices.DeleteFunc(missing, func(m api.MissingNode) bool { return doubted[m.Node] })
+	coverage := api.Coverage{Missing: append(missing, stillMissing...)}
+	coverage.SortMissing()
+	return state.NewTable(s.desired.Snapshot(), reports), coverage.Missing
+}
+
+// doubtedNodes returns the other live nodes whose reports do not confirm all of their workloads.
+func (s *Survey) doubtedNodes(t *state.Table, selected func(node string) bool) map[string]bool {
+	roster := s.hub.Roster()
+	doubted := map[string]bool{}
+	for _, w := range t.State.View.Workloads {
+		node := state.NodeOf(t.State.View, w)
+		if node == s.node || doubted[node] || !selected(node) || !state.Runs(w) {
+			continue
+		}
+		if roster.Of(node) == fanout.NodePresent && state.InDoubt(t.Of(w)) {
+			doubted[node] = true
+		}
+	}
+	return doubted
 }
 
 // Reports returns the reports of the selected nodes. That of a node that did not answer has only the reason.

@@ -41,7 +41,7 @@ type Store struct {
 	o         Options
 	archive   *archive.Archive
 	forgotten forgottenEnds
-	lifted    atomic.Pointer[liftedHolds]
+	holds     atomic.Pointer[holdChanges]
 }
 
 // New returns an empty Store.
@@ -94,22 +94,22 @@ func (s *Store) FollowMode(svc identity.Service) {
 	}
 }
 
-// AllEdges returns the local graph merged with the edges of other nodes and the archive, without the holds that the
-// latest review has lifted.
-func (s *Store) AllEdges() *flow.Graph { return s.merged(s.lifted.Load()) }
+// AllEdges returns the local graph merged with the edges of other nodes and the archive, with the holds of the latest
+// review.
+func (s *Store) AllEdges() *flow.Graph { return s.merged(s.holds.Load()) }
 
 // UnreviewedEdges is like AllEdges, but keeps every hold. It is the input of a review.
 func (s *Store) UnreviewedEdges() *flow.Graph { return s.merged(nil) }
 
-func (s *Store) merged(lifted *liftedHolds) *flow.Graph {
+func (s *Store) merged(holds *holdChanges) *flow.Graph {
 	remote := s.o.Remote()
 	if len(remote)+s.archive.Len() == 0 {
 		return s.Graph
 	}
 	g := flow.NewGraph(ClusterLimits)
 	g.Restore(s.Graph.Edges())
-	g.Restore(lifted.removeFrom(s.attributed(remote)))
-	g.Import(lifted.removeFrom(s.attributed(s.archive.Edges())))
+	g.Restore(holds.applyTo(s.attributed(remote)))
+	g.Import(holds.applyTo(s.attributed(s.archive.Edges())))
 	return g
 }
 

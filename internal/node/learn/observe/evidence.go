@@ -70,14 +70,15 @@ type Manifests interface {
 }
 
 // Report adds the open connections and latest counters of local workloads to the graph, queues the graph's changes
-// for the cluster, and describes the workloads.
+// for the cluster, and describes the workloads. It does not review, because that takes the edges of all nodes; the asking
+// node does.
 func (ob *Observer) Report(ctx context.Context) Report {
 	view := ob.index.View()
 	out := Report{Resolvers: view.KnownResolvers(), Gaps: ob.hooks.LearnOpen()}
 	if err := ob.dataplane.ReadUsage(ctx); err != nil {
 		out.Gaps = append(out.Gaps, err.Error())
 	}
-	ob.ReviewNow()
+	ob.nameLocal()
 	ob.shareNow()
 	out.Gaps = append(out.Gaps, ob.CapacityGaps()...)
 	ofPods, podsErr := ob.hooks.Manifests.LocalReferences(ctx)

@@ -68,6 +68,14 @@ func (ob *Observer) ReviewNow() {
 	ob.reviewLocked()
 }
 
+// nameLocal is the part of a review that only this node can do: it corrects the ends of its own edges.
+func (ob *Observer) nameLocal() {
+	ob.review.mu.Lock()
+	defer ob.review.mu.Unlock()
+	ob.Refresh()
+	ob.nameLate()
+}
+
 // reviewLocked reviews the edges if they or the policies have changed, and schedules the alerts about newly held ones.
 func (ob *Observer) reviewLocked() {
 	rv := &ob.review

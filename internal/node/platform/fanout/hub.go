@@ -9,16 +9,11 @@ import (
 	"context"
 	"maps"
 	"slices"
-	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/gossip"
 	"github.com/bulkhead-firewall/bulkhead/identity"
-	"github.com/bulkhead-firewall/bulkhead/internal/rpc"
 )
-
-// Deadline limits the time until all nodes have responded.
-const Deadline = 8 * time.Second
 
 // Transport reaches the other members of the cluster.
 type Transport interface {
@@ -103,11 +98,4 @@ func (r *Roster) nonMembers() []api.MissingNode {
 		})
 	}
 	return out
-}
-
-// Each calls do for every node, with limited concurrency and a context that ends after [Deadline].
-func Each(ctx context.Context, nodes []string, do func(ctx context.Context, node string)) {
-	ctx, cancel := context.WithTimeout(ctx, Deadline)
-	defer cancel()
-	rpc.Each(nodes, func(_ int, node string) { do(ctx, node) })
 }

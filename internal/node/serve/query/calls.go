@@ -42,7 +42,7 @@ func (q *Service) registerCalls() {
 		engines:  fanout.Register(q.Hub, "other-engines", q.localEngines),
 		flows:    fanout.Register(q.Hub, "flows", q.localFlows),
 		counters: fanout.Register(q.Hub, "edge-counters", q.localCounters),
-		lookups:  fanout.Register(q.Hub, "lookups", q.localLookups),
+		lookups:  fanout.Reusing(fanout.Register(q.Hub, "lookups", q.localLookups)),
 		rules:    fanout.Register(q.Hub, "rules", q.localRules),
 		audit:    fanout.Register(q.Hub, "audit", q.localAudit),
 		verify: fanout.Register(q.Hub, "audit-verify", func(ctx context.Context, _ struct{}) (api.AuditReport, error) {

@@ -7,12 +7,15 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/flow"
+	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/change"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/impact"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/sequence"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/dataplane/handover"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/desired"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/fanout"
+	"github.com/bulkhead-firewall/bulkhead/policy"
 	"github.com/bulkhead-firewall/bulkhead/policy/lint"
 )
 
@@ -52,9 +55,22 @@ func (q *Service) surveyFor(ctx context.Context, p *desired.Plan) *impact.Eviden
 	if !impact.CanDeny(&p.Plan) {
 		return nil
 	}
+	ctx = fanout.WithFresh(ctx, nodesAtRisk(&p.Plan, q.Index.View()))
 	survey := q.survey(ctx, restrictsLookups(p.Base().With(p.After, p.Modes)))
 	survey.Planned = q.plannedFor(p, survey.Planned)
 	return survey
+}
+
+// nodesAtRisk returns the nodes on which a plan may begin to block calls.
+func nodesAtRisk(p *change.Plan, view *identity.View) map[string]bool {
+	affected := impact.Affected(p, view)
+	nodes := map[string]bool{}
+	for _, w := range view.Workloads {
+		if !w.HostNetwork && affected(w.Service) && p.Modes.Of(w.Service) == policy.Enforce {
+			nodes[w.Node] = true
+		}
+	}
+	return nodes
 }
 
 // plannedFor returns the calls without traffic whose permission a plan must not take unasked, given those that have an edge.
@@ -78,8 +94,11 @@ func (q *Service) plannedFor(p *desired.Plan, recorded []flow.Edge) []flow.Edge 
 	})
 }
 
-// Survey queries all nodes for the evidence that gossip does not carry. It can take seconds if one does not respond.
-func (q *Service) Survey(ctx context.Context) *impact.Evidence { return q.survey(ctx, true) }
+// Survey returns the evidence that gossip does not carry, for a caller that needs it repeatedly. It can take seconds if a
+// node does not respond.
+func (q *Service) Survey(ctx context.Context) *impact.Evidence {
+	return q.survey(q.Hub.Repeated(ctx), true)
+}
 
 func (q *Service) survey(ctx context.Context, withLookups bool) *impact.Evidence {
 	var table *state.Table

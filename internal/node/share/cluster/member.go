@@ -46,6 +46,7 @@ type Member struct {
 	kubernetes *kubesync.API
 	inventory  *kubesync.Inventory
 	hub        *fanout.Hub
+	reports    fanout.Recent[observe.Report]
 	ledger     *ledger.Ledger
 	setups     *ledger.Table[keptSetup]
 	calls      calls

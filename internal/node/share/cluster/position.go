@@ -10,7 +10,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/rpc"
 )
 
-// positionWait limits how long status waits for other nodes.
+// positionWait limits how long status waits for another node.
 const positionWait = 2 * time.Second
 
 // position is the replication state of a node.
@@ -66,8 +66,11 @@ func (p *position) versionOf(owner string) (gossip.Version, bool) {
 // queryPositions fills in the replication state of live members.
 func (c *Member) queryPositions(ctx context.Context, members []api.ClusterMember) {
 	mine := c.position()
-	rpc.Each(members, func(i int, _ api.ClusterMember) {
-		m := &members[i]
+	rows := make([]*api.ClusterMember, len(members))
+	for i := range members {
+		rows[i] = &members[i]
+	}
+	fanout.Each(fanout.WithWait(ctx, positionWait), rows, func(ctx context.Context, m *api.ClusterMember) {
 		switch {
 		case m.Node == c.cfg.Node:
 			m.Agrees = true

@@ -11,6 +11,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/gossip"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/desired"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/fanout"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/store"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/count"
 )
@@ -20,8 +21,6 @@ func (c *Member) ClusterStatus(ctx context.Context) (api.ClusterStatus, error) {
 	if c == nil {
 		return api.ClusterStatus{}, errAlone
 	}
-	ctx, cancel := context.WithTimeout(ctx, positionWait)
-	defer cancel()
 	out := api.ClusterStatus{
 		Name:        c.settings.Name,
 		Node:        c.cfg.Node,
@@ -136,8 +135,7 @@ func (c *Member) ClusterForce(ctx context.Context) (api.ClusterForce, error) {
 	if c == nil {
 		return api.ClusterForce{}, errAlone
 	}
-	ctx, cancel := context.WithTimeout(ctx, positionWait)
-	defer cancel()
+	ctx = fanout.WithWait(ctx, positionWait)
 	var policyRefs []store.PolicyRef
 	var writes []gossip.Record
 	state := c.desired.Snapshot()

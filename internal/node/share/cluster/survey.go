@@ -40,7 +40,7 @@ func (c *Member) Survey(ctx context.Context) map[string]observe.Report {
 	alive, down := c.Peers()
 	reports := map[string]observe.Report{}
 	fanout.Each(ctx, alive, func(ctx context.Context, node string) {
-		r, err := c.pullEdges(ctx, node, true)
+		r, err := c.reports.Get(ctx, node, func() (observe.Report, error) { return c.pullEdges(ctx, node, true) })
 		if err != nil {
 			r = gap(fmt.Sprintf("it did not report its connections (%s)", fanout.Missing(node, err).Reason))
 		}
