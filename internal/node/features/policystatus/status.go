@@ -23,7 +23,7 @@ import (
 // The types of conditions.
 const (
 	accepted = live.ConditionAccepted // the object is used as written
-	active   = "Active"               // all nodes have this version
+	active   = "Active"               // the nodes have this version; see [facts.activity]
 	enforced = "Enforced"             // the rules of all workloads that it selects are confirmed to be in mode enforce
 )
 
@@ -34,6 +34,7 @@ type facts struct {
 	table   *state.Table
 	doubts  map[policy.Key][]*identity.Workload // selected workloads that are unconfirmed or have no rules
 	selects map[store.PolicyRef]map[identity.Service]bool
+	nodes   map[policy.Key]map[string]bool // the lagging nodes that run a workload to which a policy or its shadow applies
 	now     time.Time
 	lease   string // NAMESPACE/NAME of the Lease that confirms the statuses
 }
@@ -46,6 +47,7 @@ func newFacts(counts *shadow.Counts, table *state.Table, now time.Time) *facts {
 		table:   table,
 		doubts:  map[policy.Key][]*identity.Workload{},
 		selects: counts.Policies().Selects(s.View, now),
+		nodes:   laggingNodes(counts, s.View),
 		now:     now,
 	}
 	for _, w := range s.View.Workloads {
@@ -59,9 +61,19 @@ func newFacts(counts *shadow.Counts, table *state.Table, now time.Time) *facts {
 	return f
 }
 
-// status computes the status of an object. Conditions keep their transition time while their status stays the same.
+// status computes the status of an object.
 func (f *facts) status(o *kubesync.NativeObject) live.PolicyStatus {
-	out := live.PolicyStatus{ObservedGeneration: o.Generation}
+	ref, loaded := f.find(o)
+	nodes := f.counts.Active(ref)
+	if !loaded {
+		nodes.Nodes = 0
+	}
+	return f.statusWith(o, nodes.Nodes, nodes.OfNodes)
+}
+
+// statusWith is like status for given counts of nodes. Conditions keep their transition time while their status stays the same.
+func (f *facts) statusWith(o *kubesync.NativeObject, activeNodes, nodes int) live.PolicyStatus {
+	out := live.PolicyStatus{ObservedGeneration: o.Generation, ActiveNodes: activeNodes, Nodes: nodes}
 	set := func(kind string, status metav1.ConditionStatus, reason, message string) {
 		c := metav1.Condition{
 			Type:               kind,
@@ -85,12 +97,7 @@ func (f *facts) status(o *kubesync.NativeObject) live.PolicyStatus {
 		set(accepted, metav1.ConditionTrue, "Valid", "active")
 	}
 	ref, loaded := f.find(o)
-	nodes := f.counts.Active(ref)
-	out.Nodes = nodes.OfNodes
-	if loaded {
-		out.ActiveNodes = nodes.Nodes
-	}
-	status, reason, message := f.activity(&out, loaded)
+	status, reason, message := f.activity(o, &out)
 	set(active, status, reason, message)
 	if ref.Kind != policy.KindAddressGroup {
 		status, reason, message = f.enforcement(ref, loaded)
@@ -113,24 +120,6 @@ func (f *facts) find(o *kubesync.NativeObject) (store.PolicyRef, bool) {
 }
 
 const notAccepted = "see the condition " + accepted
-
-// activity returns the condition Active.
-func (f *facts) activity(s *live.PolicyStatus, loaded bool) (status metav1.ConditionStatus, reason, message string) {
-	message = fmt.Sprintf("active on %d of %d nodes", s.ActiveNodes, s.Nodes)
-	var silent []string
-	for _, m := range f.counts.Missing {
-		silent = append(silent, m.Node)
-	}
-	switch {
-	case !loaded:
-		return metav1.ConditionFalse, "NotAccepted", notAccepted
-	case s.ActiveNodes < f.counts.Answered:
-		return metav1.ConditionFalse, "NodesBehind", message + "; others have a different version"
-	case len(silent) > 0:
-		return metav1.ConditionUnknown, "NodesNotAnswering", message + "; no answer over gossip from " + apirow.FirstNames(silent)
-	}
-	return metav1.ConditionTrue, "AllNodes", message
-}
 
 // enforcement returns the condition Enforced.
 func (f *facts) enforcement(ref store.PolicyRef, loaded bool) (status metav1.ConditionStatus, reason, message string) {

@@ -70,7 +70,7 @@ func TestStatus(t *testing.T) {
 		"pod on Fargate": {objects: []string{db, enforce, "apiVersion: v1\nkind: Node\nmetadata: {name: node2, labels: {eks.amazonaws.com/compute-type: fargate}}", podOnNode2},
 			want: good + "Enforced=False:WorkloadWithoutRules"},
 		"silent node": {objects: []string{db, enforce, "apiVersion: v1\nkind: Node\nmetadata: {name: node2}"},
-			want: "1/2 Accepted=True:Valid Active=Unknown:NodesNotAnswering Enforced=True:ModeEnforce"},
+			want: "1/2 Accepted=True:Valid Active=True:AllNodes Enforced=True:ModeEnforce"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -141,11 +141,17 @@ func TestOnlyChangesAreWritten(t *testing.T) {
 		{"no change", time.Second, func() {}, "[]"},
 		{"counts right after a write", 2 * time.Second, func() { shadow.Status.Shadow.Passed++ }, "[]"},
 		{"counts later", time.Minute, func() {}, "[db.shadow]"},
-		{"a new generation comes first", time.Minute, func() { db.Status.Nodes++; shadow.Generation++ }, "[db.shadow db]"},
+		{"a node has left", time.Minute, func() {
+			db.Status.Nodes, db.Status.ActiveNodes, db.Status.Conditions[1].Message = 2, 2, "active on 2 of 2 nodes"
+		}, "[]"},
+		{"a new generation comes first", time.Minute, func() { db.Status.Conditions = nil; shadow.Generation++ }, "[db.shadow db]"},
 	} {
 		step.edit()
 		if got := fmt.Sprint(w.Round(objects, counts, begin.Add(step.at))); got != step.want {
 			t.Errorf("%s: wrote %s, want %s", step.name, got, step.want)
 		}
+	}
+	if db.Status.Nodes != 1 {
+		t.Errorf("the last write has %d nodes, want 1", db.Status.Nodes)
 	}
 }

@@ -1,7 +1,8 @@
 // Package policystatus writes the status of the native policy kinds in the Kubernetes API: conditions, the number of
 // nodes on which a policy is active, and the counts of shadows. Only the elected daemon writes.
 //
-// An unchanged status is not written again, so one Lease shows when all of them were last confirmed.
+// An unchanged status is not written again, so one Lease shows when all of them were last confirmed. The API server
+// sends each write to every node, so other counts of nodes alone are no change.
 package policystatus
 
 import (
@@ -146,13 +147,13 @@ func (w *Writer) updates(objects []kubesync.NativeObject, f *facts) []update {
 	for i := range objects {
 		o := &objects[i]
 		written[o.Reference] = w.written[o.Reference]
-		status := f.status(o)
 		stored := o.Status
+		status := f.statusWith(o, stored.ActiveNodes, stored.Nodes)
 		if stored.Shadow != nil && status.Shadow != nil && f.now.Sub(written[o.Reference]) < countsEvery {
 			stored.Shadow = status.Shadow // new counts alone do not justify a write yet
 		}
 		if !equality.Semantic.DeepEqual(status, stored) {
-			out = append(out, update{o, status})
+			out = append(out, update{o, f.status(o)})
 		}
 	}
 	w.written = written

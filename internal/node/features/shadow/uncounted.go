@@ -24,7 +24,7 @@ func (s *stake) covers(key policy.Key) bool {
 func (c *Counts) findStakes() map[string]*stake {
 	out := map[string]*stake{}
 	workloadsOf := state.WorkloadsByService(c.tr.index.View())
-	for node, services := range c.tr.observer.ServicesOn(slices.AppendSeq(c.Gaps(), maps.Keys(c.differ))) {
+	for node, services := range c.tr.observer.ServicesOn(slices.Collect(maps.Keys(c.Lagging()))) {
 		s := &stake{policies: map[policy.Key]bool{}, namespaces: map[string]bool{}}
 		for service := range services {
 			workloads := workloadsOf(service)
@@ -68,6 +68,18 @@ func (c *Counts) Behind(ref store.PolicyRef) (nodes []string) {
 		if n.lacks[ref.StoreKey()] {
 			nodes = append(nodes, node)
 		}
+	}
+	return nodes
+}
+
+// Lagging returns the nodes that did not answer, or whose policies differ from those that were counted.
+func (c *Counts) Lagging() map[string]bool {
+	nodes := map[string]bool{}
+	for _, m := range c.Missing {
+		nodes[m.Node] = true
+	}
+	for node := range c.differ {
+		nodes[node] = true
 	}
 	return nodes
 }
