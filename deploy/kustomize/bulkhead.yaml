@@ -2819,7 +2819,7 @@ spec:
     matchLabels: {app.kubernetes.io/name: bulkhead, app.kubernetes.io/component: daemon}
   updateStrategy:
     type: RollingUpdate
-    rollingUpdate: {maxUnavailable: 1}
+    rollingUpdate: {maxUnavailable: 10%}
   template:
     metadata:
       labels:

@@ -52,7 +52,8 @@ func TestProductionValues(t *testing.T) {
 		{"startupTaint: example.com/wait\ntolerations: []", "- key: example.com/wait", 2},
 		{"extraVolumes: [{name: sinks, secret: {secretName: s}}]\nextraVolumeMounts: [{name: sinks, mountPath: /s}]", "name: sinks", 2},
 		{"env: [{name: HTTPS_PROXY, value: p}]", "\n        - name: HTTPS_PROXY", 1},
-		{"updateStrategy: {rollingUpdate: {maxUnavailable: 10%}}", "maxUnavailable: 10%", 1},
+		{"updateStrategy: {rollingUpdate: {maxUnavailable: 20%}}", "maxUnavailable: 20%", 1},
+		{"updateStrategy: {rollingUpdate: {maxUnavailable: 1}}", "maxUnavailable: 1}", 1},
 		{"affinity: {nodeAffinity: {}}", "nodeAffinity", 2},
 		{"podLabels: {team: a}\npodAnnotations: {team: a}", "\n        team: a", 4},
 		{"podLabels: {app.kubernetes.io/name: other}", "name: other", 0}, // the selector needs ours

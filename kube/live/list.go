@@ -44,7 +44,8 @@ func (f *follower) list(ctx context.Context, o metav1.ListOptions) (_ runtime.Ob
 		out.ListMeta, err = f.page(ctx, o, func(i *item) { out.Items = append(out.Items, i) })
 		return out, err
 	}
-	if err := spreadList(ctx, f.size); err != nil {
+	pacer, _ := f.store.(listPacer)
+	if err := spreadList(ctx, f.size, pacer); err != nil {
 		return nil, err
 	}
 	f.size = 0

@@ -55,19 +55,34 @@ func TestStreamedPages(t *testing.T) {
 	}
 }
 
+type pacedCluster struct {
+	pods, nodes int
+	podStarts   bool
+}
+
+func (c pacedCluster) NodeCount() int  { return c.nodes }
+func (c pacedCluster) AwaitsPod() bool { return c.podStarts }
+
 func TestRepeatedListsAreSpread(t *testing.T) {
-	for size, period := range map[int]time.Duration{0: 0, 5000: time.Second, 200_000: retrySpread} {
+	for c, period := range map[pacedCluster]time.Duration{
+		{nodes: 1000}:                                0,
+		{pods: 5000}:                                 time.Second,
+		{pods: 200_000, nodes: 100}:                  retrySpread,
+		{pods: 30_000, nodes: 1000}:                  time.Minute,
+		{pods: 150_000, nodes: 5000}:                 maxSpread,
+		{pods: 30_000, nodes: 1000, podStarts: true}: 0,
+	} {
 		synctest.Test(t, func(t *testing.T) {
 			var waits []time.Duration
-			for range 1000 {
+			for range 250 {
 				begin := time.Now()
-				if err := spreadList(t.Context(), size); err != nil {
+				if err := spreadList(t.Context(), c.pods, c); err != nil {
 					t.Fatal(err)
 				}
 				waits = append(waits, time.Since(begin))
 			}
 			if first, last := slices.Min(waits), slices.Max(waits); first > period/10 || last < period*9/10 || last > period {
-				t.Errorf("%d pods: waits from %v to %v, want 0 to %v", size, first, last, period)
+				t.Errorf("%+v: waits from %v to %v, want 0 to %v", c, first, last, period)
 			}
 		})
 	}

@@ -19,17 +19,37 @@ const retrySpread = 10 * time.Second
 // spreadPerObject is the maximum delay that spreadList adds for each object in a list.
 const spreadPerObject = 200 * time.Microsecond
 
-// spreadList waits for a random time, less than retrySpread, before a list of the given size is
-// repeated. A restarted API server expires the watches of all nodes together, and without this
-// delay they would all list within a second.
-func spreadList(ctx context.Context, size int) error {
+const (
+	// spreadNodes is the number of nodes from which the period of spreadList grows with them, up to maxSpread.
+	spreadNodes = 100
+	maxSpread   = 5 * time.Minute
+)
+
+// listPacer is a [Store] that knows how long a list of pods can wait.
+type listPacer interface {
+	NodeCount() int
+	// AwaitsPod reports whether a pod of this node is starting, and waits for its object.
+	AwaitsPod() bool
+}
+
+// spreadList waits for a random time before a list of the given size is repeated. A restarted API server expires the
+// watches of all nodes together, and without this delay they would all list within a second. pacer may be nil.
+func spreadList(ctx context.Context, size int, pacer listPacer) error {
 	longest := min(time.Duration(size)*spreadPerObject, retrySpread-1)
-	select {
-	case <-time.After(rand.N(longest + 1)):
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
+	if pacer != nil {
+		longest = min(longest*time.Duration(max(pacer.NodeCount(), spreadNodes))/spreadNodes, maxSpread)
 	}
+	due := time.After(rand.N(longest + 1))
+	for pacer == nil || !pacer.AwaitsPod() {
+		select {
+		case <-due:
+			return nil
+		case <-time.After(100 * time.Millisecond):
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+	return nil
 }
 
 // relistBackoff has the values of a reflector's default backoff, which starts again after relistReset without a failure.

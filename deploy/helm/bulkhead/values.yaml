@@ -74,10 +74,10 @@ teamGroups: [system:authenticated]
 # A ValidatingAdmissionPolicy for dangerous rules that `bulkhead policy lint` reports: Off, Warn or Deny. Needs Kubernetes 1.30.
 admission: "Off"
 
-# Rollout of the daemons. With 1, a bad configuration stops at the first node; large clusters need a percentage.
+# Rollout of the daemons. A bad configuration stops at this share of the nodes, rounded up. Nodes that are down count too.
 updateStrategy:
   type: RollingUpdate
-  rollingUpdate: {maxUnavailable: 1}
+  rollingUpdate: {maxUnavailable: 10%}
 
 # Labels of all objects of the chart. Pods get podLabels instead.
 commonLabels: {}

@@ -14,7 +14,7 @@ spec:
     type: OnDelete
     {{- else }}
     type: RollingUpdate
-    rollingUpdate: {maxUnavailable: {{ ((.Values.updateStrategy).rollingUpdate).maxUnavailable | default 1 }}}
+    rollingUpdate: {maxUnavailable: {{ ((.Values.updateStrategy).rollingUpdate).maxUnavailable | default "10%" }}}
     {{- end }}
   template:
     metadata:

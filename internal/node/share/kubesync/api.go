@@ -97,6 +97,8 @@ type API struct {
 	batchFull chan struct{} // size 1: unstored has apiStoreBatch objects
 
 	nodesChanged chan struct{} // size 1; see NodesChanged
+
+	awaitedPods atomic.Int32
 }
 
 // objectKey returns the store key of an object, such as "pods/shop/web-0".
@@ -219,6 +221,9 @@ func (k *API) await(ctx context.Context, condition func() bool) bool {
 // NoObject is logged when an ADD continues without the pod object.
 const NoObject = "the Kubernetes API has not reported this pod yet; using the runtime's metadata until then"
 
+// AwaitsPod reports whether a call of AwaitPod is waiting. The source then does not delay a list of pods.
+func (k *API) AwaitsPod() bool { return k.awaitedPods.Load() > 0 }
+
 // AwaitPod waits for the object of a new pod and reports whether it exists. It does not wait if uid is empty, as it
 // is outside Kubernetes.
 func (k *API) AwaitPod(ctx context.Context, pod, uid string) bool {
@@ -229,6 +234,8 @@ func (k *API) AwaitPod(ctx context.Context, pod, uid string) bool {
 		knownUID, _ := k.localPod(pod)
 		return knownUID == uid
 	}
+	k.awaitedPods.Add(1)
+	defer k.awaitedPods.Add(-1)
 	begin := time.Now()
 	answered := k.await(ctx, func() bool { return exists() || k.source.Refused(live.Pods) })
 	if !answered {

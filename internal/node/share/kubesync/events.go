@@ -44,12 +44,18 @@ func (k *API) queueVerdictLocked(key string, o *live.Object) {
 // routineReport writes verdicts until ctx ends.
 func (k *API) routineReport(ctx context.Context) {
 	k.posted.load(k.store)
+	wasLeading := false
 	for routine.Wait(ctx, aligned.Tick(time.Second)) {
 		for _, key := range k.dueVerdicts() {
 			if ctx.Err() == nil {
 				k.writeVerdict(key)
 			}
 		}
+		leading := k.Leading()
+		if leading && !wasLeading {
+			k.reportFindingsAgain()
+		}
+		wasLeading = leading
 		k.lint(ctx)
 		k.posted.save(k.store)
 		k.source.CheckRights(ctx)

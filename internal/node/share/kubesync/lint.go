@@ -33,7 +33,8 @@ func (k *API) lintWithinLocked(wait time.Duration) {
 	}
 }
 
-// lint checks the policies of the API server for typos and writes an Event for each finding.
+// lint checks the policies of the API server for typos. All nodes find the same, so only the elected daemon writes an Event
+// for each finding.
 func (k *API) lint(ctx context.Context) {
 	due := k.takeLintDue()
 	if !due {
@@ -70,6 +71,16 @@ func (k *API) lint(ctx context.Context) {
 		if events[key] != "" {
 			k.reportFinding(ref, uids[key], events[key], reported[key])
 		}
+	}
+}
+
+// reportFindingsAgain schedules the Events for the findings from before this daemon was elected.
+func (k *API) reportFindingsAgain() {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if len(k.findingsReported) > 0 {
+		clear(k.findingsReported)
+		k.lintWithinLocked(0)
 	}
 }
 
@@ -111,6 +122,8 @@ func (k *API) reportFinding(ref store.PolicyRef, uid, finding, previous string) 
 	var err error
 	if finding != previous {
 		k.log.Warn("policy has a lint finding", "policy", ref.String(), "err", finding)
+	}
+	if finding != previous && k.Leading() {
 		object := live.Reference{Kind: kindOf(ref), Namespace: ref.Namespace, Name: ref.Name, UID: uid}
 		err = k.warnOnce(object, "PolicyNotAsMeant", finding)
 	}
