@@ -45,7 +45,11 @@ func (p *player) excuseCrash() {
 
 func (p *player) restartDaemon(args []string) {
 	signal := map[string]syscall.Signal{"stop": syscall.SIGTERM, "kill": syscall.SIGKILL}[args[0]]
-	p.change("restart-daemon", func(t *turn) {
+	var plans outagePlans
+	if signal == syscall.SIGKILL && p.plansAcrossOutage() {
+		plans.before = p.dryProtect()
+	}
+	t := p.change("restart-daemon", func(t *turn) {
 		var calls []call
 		if slices.Contains(args, "traffic") && !p.partitioned {
 			// Only the daemon can allow a new address of a name.
@@ -53,8 +57,16 @@ func (p *player) restartDaemon(args []string) {
 				return slices.Contains(p.declared, c) && (!c.byName() || p.tried[c].state == p.stateOf(c))
 			})
 		}
-		p.withoutDaemon(t, signal, func() { t.unattended = p.send(calls, t.before) })
+		p.withoutDaemon(t, signal, func() {
+			t.unattended = p.send(calls, t.before)
+			if plans.before != nil && len(enforcedBy(plans.before)) > 0 {
+				plans.during = p.planWithoutNode()
+			}
+		})
 	})
+	if plans.during != nil {
+		p.checkLaw(13, func(k *checker) { k.deadNodeHoldsItsServices(t, plans) })
+	}
 }
 
 // crash kills the daemon while the pods of a service are replaced.

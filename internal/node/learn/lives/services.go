@@ -25,6 +25,7 @@ func (l *Tracker) LastServices(node string) (services []identity.Service, until 
 	}
 
 	since := until.Add(-reread)
+	var names []string
 	for _, life := range named {
 		if !life.Overlaps(since) { // an earlier machine had the name
 			continue
@@ -32,16 +33,16 @@ func (l *Tracker) LastServices(node string) (services []identity.Service, until 
 		if slices.Contains(life.Services, "") {
 			return nil, until, false
 		}
-		names := slices.Clone(life.Services)
+		names = append(names, life.Services...)
 		for _, p := range life.Periods() {
 			if p.Last.After(since) {
 				names = append(names, p.Service)
 			}
 		}
-		for _, name := range names {
-			if s, err := identity.ParseService(name); err == nil {
-				services = append(services, s)
-			}
+	}
+	for _, name := range ordered.Union(names) {
+		if s, err := identity.ParseService(name); err == nil {
+			services = append(services, s)
 		}
 	}
 	return services, until, true

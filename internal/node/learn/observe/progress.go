@@ -55,10 +55,10 @@ func (ob *Observer) learning(ev *Evidence) api.Learning {
 		}
 		out.Services = append(out.Services, row)
 	}
-	gaps := gapsIn("")
+	gaps := ev.GapsIn("")
 	if len(services) > 0 { // the busiest services dominate the total, so readiness is decided per service
 		out.All.Ready = notReadyCount == 0 && len(gaps) == 0
-		out.All.Missing = ev.Gaps
+		out.All.Missing = gaps
 	}
 	if notReadyCount > 0 {
 		notReady := fmt.Sprintf("not ready: %d of %s", notReadyCount, count.Of(len(services), "service", "services"))

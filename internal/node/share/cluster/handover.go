@@ -136,7 +136,7 @@ func (c *Member) syncWith(ctx context.Context, node string) error {
 	if err := c.pullPastServices(ctx, node); err != nil { // before the edges, which carry only the labels of a service
 		c.log.Debug("stopped services not copied", "node", node, "err", err)
 	}
-	if _, err := c.pullEdges(ctx, node, false); err != nil {
+	if _, err := c.pullEdges(ctx, node, edgesRequest{Absent: c.absentOwners()}); err != nil {
 		return err
 	}
 	request, wanted := c.desired.HistoryWanted()

@@ -38,9 +38,10 @@ func (c *Member) Survey(ctx context.Context) map[string]observe.Report {
 	}
 	var mu sync.Mutex
 	alive, down := c.Peers()
+	q := edgesRequest{Absent: c.absentOwners(), Report: true}
 	reports := map[string]observe.Report{}
 	fanout.Each(ctx, alive, func(ctx context.Context, node string) {
-		r, err := c.reports.Get(ctx, node, func() (observe.Report, error) { return c.pullEdges(ctx, node, true) })
+		r, err := c.reports.Get(ctx, node, func() (observe.Report, error) { return c.pullEdges(ctx, node, q) })
 		if err != nil {
 			r = gap(fmt.Sprintf("it did not report its connections (%s)", fanout.Missing(node, err).Reason))
 		}
@@ -128,8 +129,8 @@ func (c *Member) absentOwners() []string {
 }
 
 // pullEdges brings this node up to date with another node's published edges and its archive.
-func (c *Member) pullEdges(ctx context.Context, node string, report bool) (observe.Report, error) {
-	q := edgesRequest{Want: c.State.Request(node, gossip.Edges), Absent: c.absentOwners(), Report: report}
+func (c *Member) pullEdges(ctx context.Context, node string, q edgesRequest) (observe.Report, error) {
+	q.Want = c.State.Request(node, gossip.Edges)
 	r, err := c.calls.edges.Ask(ctx, node, q)
 	if err != nil {
 		return observe.Report{}, err

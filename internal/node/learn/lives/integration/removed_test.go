@@ -140,3 +140,31 @@ func TestMonthOfReplacements(t *testing.T) {
 		t.Errorf("got %+v, %v; want a gap until noon", page.Gaps, err)
 	}
 }
+
+func TestLastServices(t *testing.T) {
+	c := newCluster(t, "", "a", "b")
+	endJob := c.run("a", "job", false)
+	c.run("a", "db", false)
+	c.run("b", "web", false)
+	c.at(1)
+	endJob()
+	c.at(10)
+	delete(c.alive, "a")
+	c.down = []string{"a"}
+
+	// A pod comes and goes while its node is silent.
+	index := c.alive["b"].Index
+	index.Upsert(identity.Workload{ID: "late", Namespace: "shop", Name: "late", Node: "a", Source: identity.SourceGossip,
+		Service: identity.Service{Namespace: "shop", Name: "late"}})
+	c.at(11)
+	index.Withdraw("late", identity.SourceGossip)
+	c.at(12).start("c", t.TempDir())
+
+	c.at(15)
+	for name, n := range c.alive {
+		services, until, complete := n.Lives.LastServices("a")
+		if got := fmt.Sprint(services); got != "[shop/db shop/late]" || !until.Equal(minute(10)) || !complete {
+			t.Errorf("on %s: got %s as of %v, complete: %t; want db and late as of minute 10", name, got, until, complete)
+		}
+	}
+}

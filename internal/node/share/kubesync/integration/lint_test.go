@@ -2,7 +2,9 @@ package kubesync_test
 
 import (
 	"fmt"
+	"net/http"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/bulkhead-firewall/bulkhead/internal/node/nodetest"
@@ -39,4 +41,32 @@ func TestControllerWithoutReplicasIsNoTypo(t *testing.T) {
 	if len(warnings) != 1 || !strings.Contains(warnings[0], "shop/typo") {
 		t.Errorf("got the warnings %q, want only the one about shop/typo", warnings)
 	}
+}
+
+func TestOnlyTheElectedDaemonReportsTypos(t *testing.T) {
+	t.Parallel()
+	var server livetest.Server
+	var electable atomic.Bool
+	var events atomic.Int32
+	server.Intercept(func(w http.ResponseWriter, r *http.Request) bool {
+		if r.Method == http.MethodPost && strings.HasSuffix(r.URL.Path, "/shop/events") {
+			if events.Add(1); !electable.Load() {
+				t.Error("got an Event from a daemon that is not elected")
+			}
+		}
+		refuses := strings.Contains(r.URL.Path, "/leases") && !electable.Load()
+		if refuses {
+			livetest.Fail(w, http.StatusConflict, "refused by the test")
+		}
+		return refuses
+	})
+	server.Apply(t, nodetest.Pod("shop", "worker", 2))
+	server.Apply(t, "{apiVersion: bulkhead.dev/v1alpha1, kind: Policy, metadata: {name: typo, namespace: shop}, "+
+		"spec: {podSelector: {matchLabels: {app: workr}}}}")
+	n, _ := nodetest.Follow(t, t.TempDir(), livetest.Kubeconfig(t, server.Start(t, nil)))
+	wait.Until(t, "a finding", func() (any, bool) { return n.Kubernetes.Status(), len(n.Kubernetes.LintWarnings()) > 0 })
+
+	electable.Store(true)
+	wait.Until(t, "the election", func() (any, bool) { return n.Kubernetes.Status(), n.Kubernetes.Leading() })
+	wait.Until(t, "one Event", func() (any, bool) { return events.Load(), events.Load() == 1 })
 }

@@ -1,0 +1,80 @@
+package integration
+
+import (
+	"net/netip"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/flow"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// The pool runs no periodic review, so only the asking node can hold the call.
+func TestSurveyHoldsUnreviewedCalls(t *testing.T) {
+	simulate(t, func(p *pool) {
+		asking, other := p.stable[0], p.stable[1]
+		r := flow.Record{
+			Time: time.Now(), Event: flow.NewConnection, Direction: policy.Egress, Verdict: policy.Allow, Count: 1, Waiver: flow.ByOneOff,
+			Client: other.podAddr, Server: netip.MustParseAddr("203.0.113.1"), Protocol: identity.TCP, Port: 443,
+		}
+		client := identity.Peer{Kind: identity.Pod, Workload: other.Index.View().Owner(other.podAddr)}
+		other.Observer.Graph.Observe(r, client, identity.Peer{Kind: identity.World, Addr: r.Server}, nil)
+
+		if got := asking.Observer.Evidence(t.Context()).Edges; len(got) != 1 || !got[0].Waits() {
+			t.Errorf("got %+v, want one call that waits for a review", got)
+		}
+		if own := other.Observer.Graph.Edges(); own[0].Held != "" {
+			t.Error("the node has reviewed before it answered")
+		}
+	})
+}
+
+func TestCommandAsksAgainWhereItCanBlock(t *testing.T) {
+	simulate(t, func(p *pool) {
+		worker := p.join(p.next())
+		p.place("db", p.stable[1])
+		ctx := api.WithReportsSince(t.Context(), time.Now())
+		p.preview(ctx, enforcing("shop/db"))
+
+		p.powerOff(worker) // only a new request can notice that yet
+		begin := time.Now()
+		if gaps := p.stable[0].Observer.Evidence(ctx).GapsIn(""); len(gaps) > 0 || time.Since(begin) > time.Second {
+			t.Errorf("got the gaps %q after %v, want the reports of the first survey", gaps, time.Since(begin))
+		}
+		if gaps := p.preview(ctx, enforcing("shop/web")).Incomplete; len(gaps) != 1 {
+			t.Errorf("got the gaps %q, want that of the node", gaps)
+		}
+	})
+}
+
+func TestCommandAsksAgainUntilRulesAreConfirmed(t *testing.T) {
+	simulate(t, func(p *pool) {
+		asking, other := p.stable[0], p.stable[1]
+		asked := make(chan struct{}, 10)
+		other.Protection.Connect(func() state.Report {
+			asked <- struct{}{}
+			mode := other.Desired.Snapshot().Modes.Of(identity.Service{Namespace: "shop", Name: "web"})
+			return state.Report{Workloads: map[string]state.Rules{"shop/" + other.pod(): {Mode: mode}}}
+		})
+		ctx := api.WithReportsSince(t.Context(), time.Now())
+		var requests []int
+		for i := range 4 {
+			if i == 2 {
+				p.apply(enforcing("shop/web"))
+			}
+			time.Sleep(time.Second)
+			table, _ := asking.Protection.All(ctx)
+			if got := table.Of(table.State.View.Owner(other.podAddr)); state.InDoubt(got) {
+				t.Errorf("query %d: got %+v, want confirmed rules", i, got)
+			}
+			requests = append(requests, len(asked))
+		}
+		if want := []int{1, 1, 2, 2}; !slices.Equal(requests, want) {
+			t.Errorf("got %v requests, want %v", requests, want)
+		}
+	})
+}
