@@ -13,6 +13,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/node"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/config"
 )
 
 func TestEveryNodeIsReplaced(t *testing.T) {
@@ -162,6 +163,10 @@ func TestLastServices(t *testing.T) {
 
 	c.at(15)
 	for name, n := range c.alive {
+		if _, _, complete := n.Lives.LastServices("a"); complete {
+			t.Errorf("on %s: complete, although a daemon without a cluster exchanges no summaries", name)
+		}
+		n.Query.Config.Cluster = &config.Cluster{}
 		services, until, complete := n.Lives.LastServices("a")
 		if got := fmt.Sprint(services); got != "[shop/db shop/late]" || !until.Equal(minute(10)) || !complete {
 			t.Errorf("on %s: got %s as of %v, complete: %t; want db and late as of minute 10", name, got, until, complete)

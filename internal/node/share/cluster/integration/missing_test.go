@@ -69,16 +69,16 @@ func TestMissingNodeConcernsItsServices(t *testing.T) {
 		p.expectIncomplete(enforcing("shop/db", "shop/web"), "shop/web")
 		p.expectIncomplete(applying("db", "policyTypes: [Ingress]"))
 		p.expectIncomplete(applying("web", "policyTypes: [Ingress]"), "shop/web")
-		if risks := p.preview(t.Context(), enforcing("shop/db")).Risks; !strings.Contains(strings.Join(risks, " "), worker.name) {
+		if risks := p.preview(p.t.Context(), enforcing("shop/db")).Risks; !strings.Contains(strings.Join(risks, " "), worker.name) {
 			t.Errorf("got the risks %q, want one that names the node", risks)
 		}
 		for service, want := range map[string]int{"shop/db": 0, "shop/web": 1} {
-			x, err := p.stable[0].Query.Exposure(t.Context(), api.ExposureRequest{Services: []string{service}, Idle: "1h"})
+			x, err := p.stable[0].Query.Exposure(p.t.Context(), api.ExposureRequest{Services: []string{service}, Idle: "1h"})
 			if err != nil || len(x.Incomplete) != want {
 				t.Errorf("the exposure of %s has the gaps %q, %v; want %d", service, x.Incomplete, err, want)
 			}
 		}
-		lookups, err := p.stable[0].Query.Lookups(t.Context())
+		lookups, err := p.stable[0].Query.Lookups(p.t.Context())
 		if rows := lookups.Services; err != nil || len(rows) != 2 || !rows[0].Unaffected || rows[1].Unaffected {
 			t.Errorf("got the lookups %+v, %v; want only db to be unaffected", rows, err)
 		}
@@ -109,7 +109,7 @@ func TestMissingNodeHoldsBackItsPromotions(t *testing.T) {
 		p.fail(worker)
 		for app, want := range map[string]bool{"db": false, "web": true} {
 			p.apply(applying(app, "mode: shadow, policyTypes: [Ingress]"))
-			_, err := p.stable[0].Query.Apply(t.Context(), api.ApplyRequest{Do: api.DoPromote, Names: []api.PolicyName{{Namespace: "shop", Name: app}}})
+			_, err := p.stable[0].Query.Apply(p.t.Context(), api.ApplyRequest{Do: api.DoPromote, Names: []api.PolicyName{{Namespace: "shop", Name: app}}})
 			if !api.HasCode(err, api.Conflict) || strings.Contains(err.Error(), "no evidence from "+worker.name) != want {
 				t.Errorf("%s: %v; want the node among the reasons: %t", app, err, want)
 			}

@@ -24,7 +24,7 @@ func TestSurveyHoldsUnreviewedCalls(t *testing.T) {
 		client := identity.Peer{Kind: identity.Pod, Workload: other.Index.View().Owner(other.podAddr)}
 		other.Observer.Graph.Observe(r, client, identity.Peer{Kind: identity.World, Addr: r.Server}, nil)
 
-		if got := asking.Observer.Evidence(t.Context()).Edges; len(got) != 1 || !got[0].Waits() {
+		if got := asking.Observer.Evidence(p.t.Context()).Edges; len(got) != 1 || !got[0].Waits() {
 			t.Errorf("got %+v, want one call that waits for a review", got)
 		}
 		if own := other.Observer.Graph.Edges(); own[0].Held != "" {
@@ -37,7 +37,7 @@ func TestCommandAsksAgainWhereItCanBlock(t *testing.T) {
 	simulate(t, func(p *pool) {
 		worker := p.join(p.next())
 		p.place("db", p.stable[1])
-		ctx := api.WithReportsSince(t.Context(), time.Now())
+		ctx := api.WithReportsSince(p.t.Context(), time.Now())
 		p.preview(ctx, enforcing("shop/db"))
 
 		p.powerOff(worker) // only a new request can notice that yet
@@ -60,7 +60,7 @@ func TestCommandAsksAgainUntilRulesAreConfirmed(t *testing.T) {
 			mode := other.Desired.Snapshot().Modes.Of(identity.Service{Namespace: "shop", Name: "web"})
 			return state.Report{Workloads: map[string]state.Rules{"shop/" + other.pod(): {Mode: mode}}}
 		})
-		ctx := api.WithReportsSince(t.Context(), time.Now())
+		ctx := api.WithReportsSince(p.t.Context(), time.Now())
 		var requests []int
 		for i := range 4 {
 			if i == 2 {
