@@ -3,7 +3,6 @@ package shadow
 import (
 	"context"
 	"crypto/sha256"
-	"sync"
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
@@ -48,7 +47,7 @@ type Counts struct {
 	same     api.PolicyForce       // the nodes that have these policies, and their workloads
 	differ   map[string]difference // nodes whose policies differ from these
 	used     map[string]*use
-	stakes   func() map[string]*stake // see [Counts.findStakes]
+	stakes   map[string]*stake // see [Counts.findStakes]
 }
 
 // difference describes a node whose policies are not the ones that were counted.
@@ -67,7 +66,6 @@ func (tr *Tracker) Collect(ctx context.Context, nodes string) (*Counts, error) {
 		differ:   map[string]difference{},
 		used:     map[string]*use{},
 	}
-	c.stakes = sync.OnceValue(c.findStakes)
 	if nodes != api.AllNodes && !tr.hub.Alone() {
 		c.only = nodes
 	}
@@ -79,6 +77,7 @@ func (tr *Tracker) Collect(ctx context.Context, nodes string) (*Counts, error) {
 		c.add(node, n)
 		copies[n.Ledger] = node
 	})
+	c.stakes = c.findStakes()
 	if tr.ledger != nil && c.only == "" {
 		tr.ledger.CatchUp(ctx, copies)
 		c.addKept()

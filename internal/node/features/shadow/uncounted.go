@@ -22,9 +22,13 @@ func (s *stake) covers(key policy.Key) bool {
 
 // findStakes returns the known stakes of the nodes that did not answer or have other policies.
 func (c *Counts) findStakes() map[string]*stake {
+	servicesOn := c.tr.observer.ServicesOn(slices.Collect(maps.Keys(c.Lagging())))
+	if len(servicesOn) == 0 {
+		return nil
+	}
 	out := map[string]*stake{}
 	workloadsOf := state.WorkloadsByService(c.tr.index.View())
-	for node, services := range c.tr.observer.ServicesOn(slices.Collect(maps.Keys(c.Lagging()))) {
+	for node, services := range servicesOn {
 		s := &stake{policies: map[policy.Key]bool{}, namespaces: map[string]bool{}}
 		for service := range services {
 			workloads := workloadsOf(service)
@@ -54,7 +58,7 @@ func (c *Counts) uncounted(ref store.PolicyRef) (out []string) {
 		}
 	}
 	for _, node := range nodes {
-		if c.stakes()[node].covers(ref.Key) {
+		if c.stakes[node].covers(ref.Key) {
 			out = append(out, node)
 		}
 	}
