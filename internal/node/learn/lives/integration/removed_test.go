@@ -13,6 +13,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/node"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/config"
 )
 
 func TestEveryNodeIsReplaced(t *testing.T) {
@@ -138,5 +139,37 @@ func TestMonthOfReplacements(t *testing.T) {
 	page, err := c.alive["a"].Query.Records(ctx, api.RecordQuery{Kind: api.RecordCalls, Since: noon.Add(-time.Hour), Service: "shop/other"})
 	if err != nil || len(page.Gaps) != 1 || page.Gaps[0].Reason != api.GapUnrecorded || !page.Gaps[0].Last.Equal(noon) {
 		t.Errorf("got %+v, %v; want a gap until noon", page.Gaps, err)
+	}
+}
+
+func TestLastServices(t *testing.T) {
+	c := newCluster(t, "", "a", "b")
+	endJob := c.run("a", "job", false)
+	c.run("a", "db", false)
+	c.run("b", "web", false)
+	c.at(1)
+	endJob()
+	c.at(10)
+	delete(c.alive, "a")
+	c.down = []string{"a"}
+
+	// A pod comes and goes while its node is silent.
+	index := c.alive["b"].Index
+	index.Upsert(identity.Workload{ID: "late", Namespace: "shop", Name: "late", Node: "a", Source: identity.SourceGossip,
+		Service: identity.Service{Namespace: "shop", Name: "late"}})
+	c.at(11)
+	index.Withdraw("late", identity.SourceGossip)
+	c.at(12).start("c", t.TempDir())
+
+	c.at(15)
+	for name, n := range c.alive {
+		if _, _, complete := n.Lives.LastServices("a"); complete {
+			t.Errorf("on %s: complete, although a daemon without a cluster exchanges no summaries", name)
+		}
+		n.Query.Config.Cluster = &config.Cluster{}
+		services, until, complete := n.Lives.LastServices("a")
+		if got := fmt.Sprint(services); got != "[shop/db shop/late]" || !until.Equal(minute(10)) || !complete {
+			t.Errorf("on %s: got %s as of %v, complete: %t; want db and late as of minute 10", name, got, until, complete)
+		}
 	}
 }
