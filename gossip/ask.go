@@ -164,7 +164,7 @@ func (g *Cluster) onResponse(f frame) error {
 // reply queues a message for one node.
 func (g *Cluster) reply(to string, message []byte) {
 	select {
-	case g.outbox <- outgoing{to, message}:
+	case g.outbox.of(message) <- outgoing{to, message}:
 	default:
 		g.counts.Unsent.Add(1)
 	}

@@ -79,8 +79,8 @@ type Cluster struct {
 	ring *memberlist.Keyring // nil without encryption
 	keys sync.Mutex          // serializes changes of the keyring
 
-	inbox          chan frame
-	outbox         chan outgoing
+	inbox          mailbox[frame]
+	outbox         mailbox[outgoing]
 	counts         Counts
 	alarms         alarms
 	ownMeta        meta
@@ -179,8 +179,8 @@ func newCluster(c Config) *Cluster {
 	g := &Cluster{
 		config:         c,
 		log:            c.Log,
-		inbox:          make(chan frame, maxInbox),
-		outbox:         make(chan outgoing, maxOutbox),
+		inbox:          newMailbox[frame](maxInbox),
+		outbox:         newMailbox[outgoing](maxOutbox),
 		nodes:          map[string]*memberInfo{},
 		liveByProtocol: map[uint8]int{},
 		waiting:        map[uint64]chan *response{},

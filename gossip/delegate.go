@@ -48,7 +48,7 @@ func (g *Cluster) NotifyMsg(b []byte) {
 		return
 	}
 	select {
-	case g.inbox <- f:
+	case g.inbox.of(f.message) <- f:
 	default:
 		g.counts.Overflow.Add(1)
 	}

@@ -21,14 +21,13 @@ func (g *Cluster) broadcast(name string, full, brief []byte) {
 // receive handles received messages sequentially.
 func (g *Cluster) receive(ctx context.Context) {
 	for {
-		select {
-		case <-ctx.Done():
+		f, ok := g.inbox.next(ctx)
+		if !ok {
 			return
-		case f := <-g.inbox:
-			g.noteMessage(f.from)
-			if err := g.handle(ctx, f); err != nil {
-				g.refuse(f.from, err)
-			}
+		}
+		g.noteMessage(f.from)
+		if err := g.handle(ctx, f); err != nil {
+			g.refuse(f.from, err)
 		}
 	}
 }
@@ -48,12 +47,12 @@ func (g *Cluster) handle(ctx context.Context, f frame) error {
 }
 
 // send delivers replies, over TCP.
-func (g *Cluster) send(ctx context.Context) {
+func (g *Cluster) send(ctx context.Context, replies <-chan outgoing) {
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case o := <-g.outbox:
+		case o := <-replies:
 			node := g.member(o.to)
 			if node == nil || !g.canRead(node.DMax, o.message) {
 				g.counts.Unsent.Add(1)

@@ -29,6 +29,13 @@ func (s *State) Heads() []Head {
 	return out
 }
 
+// Fullness returns the share of their limit that the states of other nodes use. kind is [Endpoints] or [Edges].
+func (s *State) Fullness(kind Kind) float64 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return float64(s.stateBytes[kind]) / maxStatesBytes
+}
+
 // RegistersHash returns a hash of the replicated keys, in hex. It is equal on nodes that have the same records.
 func (s *State) RegistersHash() string {
 	s.mu.Lock()

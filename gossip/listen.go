@@ -96,7 +96,8 @@ func (g *Cluster) awaitNetwork(ctx context.Context, conf *memberlist.Config) {
 // startNetworkTasks starts the tasks that need the network.
 func (g *Cluster) startNetworkTasks(ctx context.Context) {
 	for range senders {
-		g.run(ctx, g.send)
+		g.run(ctx, func(ctx context.Context) { g.send(ctx, g.outbox.main) })
+		g.run(ctx, func(ctx context.Context) { g.send(ctx, g.outbox.edges) })
 	}
 	g.run(ctx, g.exchange)
 	g.run(ctx, g.catchUp)

@@ -96,7 +96,7 @@ const (
 	maxRecord       = 4 << 20   // bytes of the value of a record
 	maxStateEntries = 100_000   // entries of one node state
 	maxStateBytes   = 12 << 20  // bytes of the keys and values of one node state, which must fit into a message
-	maxStatesBytes  = 256 << 20 // bytes of the states of all other nodes; 100,000 endpoints take about 30 MiB
+	maxStatesBytes  = 256 << 20 // bytes of all other nodes' states of one kind; 100,000 endpoints take about 30 MiB
 	maxMessage      = 16 << 20  // memberlist accepts 20 MiB in one stream
 	maxBatchBytes   = 256 << 10 // bytes of records in one message
 )

@@ -1,6 +1,7 @@
 package gossip
 
 import (
+	"strings"
 	"sync/atomic"
 
 	"github.com/hashicorp/memberlist"
@@ -9,7 +10,12 @@ import (
 // Queue holds this node's broadcasts. Each is first sent in full, and then as a brief announcement, which makes nodes
 // that lack it fetch it. A change is thus announced often enough to reach every node, but costs its full size only a
 // few times (lazy push, as in Plumtree: Leitão et al., "Epidemic Broadcast Trees", 2007).
-type Queue struct {
+//
+// Edges get only the space that other broadcasts leave in a packet.
+type Queue struct{ main, edges lane }
+
+// lane holds the broadcasts of one priority.
+type lane struct {
 	full, brief memberlist.TransmitLimitedQueue
 	waiting     atomic.Int64 // the length of brief
 }
@@ -19,6 +25,13 @@ const maxQueue = 4096
 
 // NewQueue returns an empty queue. nodes returns the current size of the cluster.
 func NewQueue(nodes func() int) *Queue {
+	q := new(Queue)
+	q.main.init(nodes)
+	q.edges.init(nodes)
+	return q
+}
+
+func (q *lane) init(nodes func() int) {
 	// memberlist sends each message RetransmitMult times the number of decimal digits in the cluster size. The queues report
 	// a false size, so that this number of digits is one or two however large the cluster is.
 	const (
@@ -26,7 +39,6 @@ func NewQueue(nodes func() int) *Queue {
 		sizeForTwice = 99
 		busyQueue    = 96 // the number of queued announcements at which the cluster counts as busy
 	)
-	q := &Queue{}
 	q.full = memberlist.TransmitLimitedQueue{RetransmitMult: Full, NumNodes: func() int { return sizeForOnce }}
 	q.brief = memberlist.TransmitLimitedQueue{RetransmitMult: Brief, NumNodes: func() int {
 		// Limit the announcements in a large or busy cluster. The few nodes that miss them catch up by anti-entropy.
@@ -35,19 +47,22 @@ func NewQueue(nodes func() int) *Queue {
 		}
 		return min(nodes(), sizeForTwice)
 	}}
-	return q
 }
 
 // Add queues a message, replacing a queued one with the same name. brief is empty if full is already short.
 func (q *Queue) Add(name string, full, brief []byte) {
+	l := &q.main
+	if strings.HasPrefix(name, stateName(&Head{Kind: Edges})) {
+		l = &q.edges
+	}
 	b := &broadcast{name: name, message: full}
 	if len(brief) > 0 {
-		b.finished = func() { q.add(&q.brief, &broadcast{name: name, message: brief}) }
+		b.finished = func() { l.add(&l.brief, &broadcast{name: name, message: brief}) }
 	}
-	q.add(&q.full, b)
+	l.add(&l.full, b)
 }
 
-func (q *Queue) add(list *memberlist.TransmitLimitedQueue, b *broadcast) {
+func (q *lane) add(list *memberlist.TransmitLimitedQueue, b *broadcast) {
 	list.QueueBroadcast(b)
 	n := list.NumQueued()
 	if n > maxQueue {
@@ -60,12 +75,16 @@ func (q *Queue) add(list *memberlist.TransmitLimitedQueue, b *broadcast) {
 
 // Take returns messages for one packet of at most limit bytes, to which each message adds overhead.
 func (q *Queue) Take(overhead, limit int) [][]byte {
-	out := q.full.GetBroadcasts(overhead, limit)
-	for _, m := range out {
-		limit -= overhead + len(m)
+	var out [][]byte
+	for _, l := range []*lane{&q.main, &q.edges} {
+		for _, list := range []*memberlist.TransmitLimitedQueue{&l.full, &l.brief} {
+			for _, m := range list.GetBroadcasts(overhead, limit) {
+				out = append(out, m)
+				limit -= overhead + len(m)
+			}
+		}
+		l.waiting.Store(int64(l.brief.NumQueued()))
 	}
-	out = append(out, q.brief.GetBroadcasts(overhead, limit)...)
-	q.waiting.Store(int64(q.brief.NumQueued()))
 	return out
 }
 

@@ -42,7 +42,7 @@ func TestQueueFull(t *testing.T) {
 	for i := range 2 * maxQueue {
 		q.Add(fmt.Sprint(i), fmt.Appendf(nil, "%d in full", i), fmt.Appendf(nil, "%d", i))
 	}
-	if n := q.full.NumQueued() + q.brief.NumQueued(); n > 2*maxQueue {
+	if n := q.main.full.NumQueued() + q.main.brief.NumQueued(); n > 2*maxQueue {
 		t.Errorf("%d messages wait, want at most %d", n, 2*maxQueue)
 	}
 }

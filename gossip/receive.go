@@ -91,7 +91,7 @@ var errNoMember = errors.New("not a member")
 // included earlier changes that other nodes may have missed.
 func (s *State) onDelta(d *Delta, raw []byte) ([][]byte, error) {
 	apply := func(ns *NodeState, key ed25519.PublicKey) ([]Entry, error) { return ns.apply(d, key) }
-	accepted, err := s.update(&d.Head, sizeOf(d.Entries), apply)
+	accepted, err := s.update(&d.Head, apply)
 	if accepted {
 		s.outbox(stateName(&d.Head), slices.Clone(raw), announcementOf(&d.Head))
 	}
@@ -104,7 +104,7 @@ func (s *State) onDelta(d *Delta, raw []byte) ([][]byte, error) {
 // onContents stores requested buckets. If they do not add up to the signed version, it requests the whole node state.
 func (s *State) onContents(c *Contents) ([][]byte, error) {
 	replace := func(ns *NodeState, key ed25519.PublicKey) ([]Entry, error) { return ns.replace(c, key) }
-	accepted, err := s.update(&c.Head, sizeOf(c.Entries), replace)
+	accepted, err := s.update(&c.Head, replace)
 	id := stateID{c.Head.Owner, c.Head.Kind}
 	if errors.Is(err, ErrGap) {
 		wholeState := &want{NodeStates: []wantState{{Owner: id.owner, Kind: id.kind}}}
@@ -117,8 +117,9 @@ func (s *State) onContents(c *Contents) ([][]byte, error) {
 	return nil, err
 }
 
-// update applies a change of about incoming bytes to another node's state, and reports whether it was new.
-func (s *State) update(h *Head, incoming int, change func(*NodeState, ed25519.PublicKey) ([]Entry, error)) (bool, error) {
+// update applies a change to another node's state, and reports whether it was new. Each kind has its own limit, so that
+// edges never displace endpoints.
+func (s *State) update(h *Head, change func(*NodeState, ed25519.PublicKey) ([]Entry, error)) (bool, error) {
 	key, err := s.pinOf(h.Owner)
 	if err != nil {
 		return false, err
@@ -131,12 +132,8 @@ func (s *State) update(h *Head, incoming int, change func(*NodeState, ed25519.Pu
 	if !had {
 		ns = newNodeState(h.Owner, h.Kind, 0)
 	}
-	if s.stateBytes+incoming > maxStatesBytes {
-		return false, fmt.Errorf("%s of node %q: %d MiB of node states: %w", h.Kind, h.Owner, s.stateBytes>>20, errFull)
-	}
-	oldHash := stateHash(&ns.head)
-	oldSize := ns.bytes
-	changed, err := change(ns, key)
+	next := *ns // a change replaces buckets, and does not modify them
+	changed, err := change(&next, key)
 	if errors.Is(err, ErrStale) {
 		return false, nil
 	}
@@ -146,14 +143,17 @@ func (s *State) update(h *Head, incoming int, change func(*NodeState, ed25519.Pu
 	if err != nil {
 		return false, err
 	}
-	part := partOfOwner(h.Owner)
-	if had {
-		s.stateParts[part] ^= oldHash
+	growth := next.bytes - ns.bytes
+	if used := s.stateBytes[h.Kind]; growth > 0 && used+growth > maxStatesBytes {
+		return false, fmt.Errorf("%s of node %q: %d MiB of node states: %w", h.Kind, h.Owner, used>>20, errFull)
 	}
-	s.states[id] = ns
+	if had {
+		s.toggleState(ns)
+	}
+	*ns = next
+	s.setState(ns)
 	s.unsaved.addState(id, changed)
-	s.stateBytes += ns.bytes - oldSize
-	s.stateParts[part] ^= stateHash(&ns.head)
+	s.stateBytes[h.Kind] += growth
 	for _, e := range changed {
 		s.changes.entry(h.Owner, h.Kind, e.Key)
 	}

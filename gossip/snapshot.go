@@ -119,11 +119,11 @@ func (s *State) restoreState(c *Contents) error {
 	if old := s.states[stateID{c.Head.Owner, c.Head.Kind}]; old != nil {
 		s.toggleState(old)
 		if c.Head.Owner != s.self {
-			s.stateBytes -= old.bytes
+			s.stateBytes[c.Head.Kind] -= old.bytes
 		}
 	}
 	if c.Head.Owner != s.self {
-		s.stateBytes += ns.bytes
+		s.stateBytes[c.Head.Kind] += ns.bytes
 	}
 	s.setState(ns)
 	for _, e := range changed {

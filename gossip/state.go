@@ -20,8 +20,8 @@ type State struct {
 
 	mu         sync.Mutex
 	states     map[stateID]*NodeState
-	stateBytes int           // the size of the states of other nodes
-	stateParts [parts]uint64 // for each part, the XOR of the hashes of its heads
+	stateBytes [Edges + 1]int // the size of the states of other nodes, by kind
+	stateParts [parts]uint64  // for each part, the XOR of the hashes of its heads
 	replicated *ReplicatedKeys
 	pins       map[string]ed25519.PublicKey // the key with which each node signs its state
 	changes    changes
@@ -107,6 +107,13 @@ func (s *State) Write(kind Kind, entries ...Entry) (bool, error) {
 	defer s.mu.Unlock()
 	ns := s.states[stateID{s.self, kind}]
 	more := sizeOf(entries)
+	replaced := map[string]bool{}
+	for _, e := range entries {
+		if old, exists := ns.Get(e.Key); exists && !replaced[e.Key] {
+			replaced[e.Key] = true
+			more -= len(e.Key) + len(old)
+		}
+	}
 	if ns.Len()+len(entries) > maxStateEntries || ns.bytes+more > maxStateBytes {
 		return false, fmt.Errorf("gossip: write %s: %d entries (%d KiB) and %d more (%d KiB): at most %d entries and %d KiB",
 			kind, ns.Len(), ns.bytes>>10, len(entries), more>>10, maxStateEntries, maxStateBytes>>10)
@@ -254,7 +261,7 @@ func (s *State) forgetLocked(node string) {
 			continue
 		}
 		s.toggleState(ns)
-		s.stateBytes -= ns.bytes
+		s.stateBytes[k] -= ns.bytes
 		delete(s.states, id)
 		entries := ns.Entries()
 		s.unsaved.addState(id, entries)

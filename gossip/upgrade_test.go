@@ -137,7 +137,7 @@ func TestComingAndGoing(t *testing.T) {
 	g.reap()
 	g.State.TakeChanges()
 	t.Logf("%d cycles: at most %d nodes known, heap %d KiB before and %d KiB after", cycles, most, before>>10, heap()>>10)
-	if len(g.nodes) > 1 || len(g.liveByProtocol) > 0 || len(g.State.pins) != 1 || g.State.stateBytes != 0 || size() > empty+64 {
+	if len(g.nodes) > 1 || len(g.liveByProtocol) > 0 || len(g.State.pins) != 1 || g.State.stateBytes != [Edges + 1]int{} || size() > empty+64 {
 		t.Errorf("left: %d nodes, %d keys, %d bytes of node states, %d bytes in all (%d before)", len(g.nodes), len(g.State.pins), g.State.stateBytes, size(), empty)
 	}
 	if most > maxNodes {
