@@ -137,6 +137,9 @@ func (s *Store) ArchiveSummary() Summary { return s.archive.Summary() }
 // ArchiveVersion changes whenever the archived edges or the result of Accepts may have changed.
 func (s *Store) ArchiveVersion() uint64 { return s.archive.Version() }
 
+// ArchiveFullness returns the used share of the archive's limit.
+func (s *Store) ArchiveFullness() float64 { return s.archive.Fullness() }
+
 // PullArchive merges another node's copy. fetch sends a request to that node's [Store.ServeArchive].
 func (s *Store) PullArchive(theirs Summary, fetch func(request []byte) ([]byte, error)) (err error) {
 	s.updateArchive(func() { err = s.archive.Pull(theirs, fetch) })

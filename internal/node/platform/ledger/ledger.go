@@ -31,6 +31,8 @@ const (
 	maxRecord = 256 << 10
 	// maxKey limits the bytes of a key.
 	maxKey = 1024
+	// nearlyFullPercent is the share of its limit at which a table is reported.
+	nearlyFullPercent = 80
 	// buckets is the number of parts that two copies compare.
 	buckets = 64
 )
@@ -111,6 +113,10 @@ func (l *Ledger) mergeLocked(e entry) bool {
 		return false
 	}
 	l.putLocked(id, next)
+	if !t.warned && t.bytes >= t.limit*nearlyFullPercent/100 {
+		t.warned = true
+		l.log.Warn("records approach their limit, beyond which the oldest end with their node", "kind", e.Kind, "bytes", t.bytes, "limit", t.limit)
+	}
 	for t.bytes > t.limit {
 		l.putLocked(entryID{e.Kind, t.leastNeeded()}, nil)
 		l.dropped++

@@ -34,6 +34,7 @@ type table struct {
 	records map[string]*record
 	bytes   int
 	version uint64
+	warned  bool // it was nearly full since the daemon started
 }
 
 // record is immutable once it is in a table.

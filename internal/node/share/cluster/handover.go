@@ -54,7 +54,7 @@ func (d *departures) take() []gossip.Entry {
 func (c *Member) archiveDeparted() {
 	c.departures.archiving.Lock()
 	defer c.departures.archiving.Unlock()
-	c.observer.Merge(decodeEdges(c.departures.take(), c.observer, c.log))
+	c.observer.Merge(c.edges.all.Decode(c.departures.take()))
 }
 
 // archiveAbsent archives the edges of nodes that are down, so that a peer can fetch them. A peer that never met a node

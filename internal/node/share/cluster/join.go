@@ -6,6 +6,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/gossip"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/desired"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/share/edgeshare"
 	"github.com/bulkhead-firewall/bulkhead/internal/version"
 )
 
@@ -35,6 +36,9 @@ func (c *Member) Join(ctx context.Context) error {
 	}
 	if err != nil {
 		return fmt.Errorf("cluster %s: %w", c.settings.Name, err)
+	}
+	if _, err := c.State.Write(gossip.Edges, edgeshare.Marker()); err != nil {
+		c.log.Error("other nodes will publish every call in full", "err", err)
 	}
 	if err := c.desired.NoteJoin(conf.Stored != nil); err != nil {
 		c.log.Error("the time of joining is not stored", "err", err)
@@ -67,7 +71,7 @@ func (c *Member) CatchUp(ctx context.Context) {
 	}
 	c.applyChanges()
 	c.followAll(ctx)
-	c.edges.restore(c.State)
+	c.edges.own.Restore(c.State.Entries(c.cfg.Node, gossip.Edges), c.observer.Graph.Edges())
 	close(c.ready)
 }
 

@@ -75,8 +75,7 @@ type Member struct {
 	modesChanged chan struct{} // size 1: a mode or the emergency switch was received
 
 	// Learned edges.
-	edges      *ownEdges
-	remote     remoteEdges
+	edges      *sharedEdges
 	departures departures
 
 	ready   chan struct{} // closed when this node can serve requests
@@ -120,7 +119,7 @@ func New(e env.Env, alerts *alerting.Pipeline, desired *desired.State, setup *ne
 		refusals:     newRefusals(r),
 		rollout:      newRollout(),
 		modesChanged: make(chan struct{}, 1),
-		edges:        newOwnEdges(r, observer, j),
+		edges:        newSharedEdges(r, observer),
 		ready:        make(chan struct{}),
 	}
 	c.registerCalls()

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math"
 	"slices"
 	"sync"
 
@@ -150,7 +149,7 @@ func (c *Member) onEdges(ctx context.Context, from string, q edgesRequest) (r ed
 	if q.Report {
 		r.Report = c.observer.Report(ctx)
 	}
-	c.edges.publish(c.State, math.MaxInt)
+	c.publishEdges()
 	c.archiveAbsent(q.Absent)
 	r.Version = c.State.Version(c.cfg.Node, gossip.Edges)
 	r.Archive = c.observer.ArchiveSummary()

@@ -90,7 +90,7 @@ func (a *Archive) merge(r *record) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	old := a.records[bucketOf(id)][id]
-	if next := mergeRecords(id, old, r); old == nil || next.sum != old.sum {
+	if next := mergeRecords(id, old, r); old == nil || next.sum != old.sum || next.details() > old.details() {
 		a.putLocked(id, next)
 	}
 	if a.size > maxEdges {
@@ -173,6 +173,9 @@ func (a *Archive) Len() int {
 	defer a.mu.Unlock()
 	return a.size
 }
+
+// Fullness returns the used share of the limit.
+func (a *Archive) Fullness() float64 { return float64(a.Len()) / maxEdges }
 
 // Saturated reports whether edges may have been dropped for lack of space.
 func (a *Archive) Saturated() bool { return a.Len() > maxEdges-maxEdges/buckets }

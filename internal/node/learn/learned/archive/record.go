@@ -62,6 +62,12 @@ func (r *record) checksum(id string) uint64 {
 	return hash(text)
 }
 
+// details counts the listed values that the checksum omits. The counts of an edge may be archived before them.
+func (r *record) details() int {
+	e := &r.edge
+	return len(e.Clients.Items) + len(e.Servers.Items) + len(e.Names.Items) + len(e.Addrs.Items) + len(e.Times)
+}
+
 func hash(text []byte) uint64 {
 	sum := sha256.Sum256(text)
 	return binary.BigEndian.Uint64(sum[:])
