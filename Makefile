@@ -151,6 +151,11 @@ bench-cluster: ## how long a change takes to reach all nodes: real ones with los
 	@go run ./test/bench/swarm -nodes 10000 -loss 0 -changes 30
 	@go test -run '^$$' -bench 'ColdStart|EndpointMemory' -benchtime 1x ./gossip ./internal/node/share/cluster | grep -E '/op|/endpoint'
 
+bench-nodes: ## memory, gossip and CPU time of one daemon among simulated members; NODES="100 1000 1000-wide 5000 real" (root)
+	@scripts/need.sh demo
+	@$(MAKE) --no-print-directory -s tools
+	@BULKHEAD_BIN=$(BIN) go run ./test/scale $(addprefix nodes-,$(or $(NODES),100 1000 5000 real))
+
 bench-scale: ## memory, CPU time and disk writes of a node in clusters of up to 50,000 pods; CASES="prod large", BASELINE=COMMIT, PAIRS=3 (root)
 	@scripts/need.sh demo
 	@$(MAKE) --no-print-directory -s tools

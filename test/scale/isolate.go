@@ -30,7 +30,7 @@ const (
 )
 
 // memoryLimit protects the machine from a daemon that grows without bound, in bytes.
-const memoryLimit = 2 << 30
+const memoryLimit = 6 << 30
 
 // A thread that enters a pod's namespace must not be the main thread: the plugin takes the namespace of process 1 for
 // the host's.

@@ -93,14 +93,19 @@ func (n *node) writeConfig() (path string) {
 	return workFile("config")
 }
 
-// start returns when the daemon has read all objects and is idle.
-func (n *node) start() {
-	daemon, ended := n.spawn("bulkheadd", "--config", n.writeConfig()), make(chan struct{})
+// launch starts a daemon with a configuration file.
+func (n *node) launch(config string) {
+	daemon, ended := n.spawn("bulkheadd", "--config", config), make(chan struct{})
 	n.daemon, n.ended = daemon, ended
 	if cgroup := os.Getenv(envCgroup); cgroup != "" {
 		check(os.WriteFile(filepath.Join(cgroup, "cgroup.procs"), []byte(strconv.Itoa(daemon.Process.Pid)), 0))
 	}
 	go func() { _ = daemon.Wait(); close(ended) }()
+}
+
+// start returns when the daemon has read all objects and is idle.
+func (n *node) start() {
+	n.launch(n.writeConfig())
 	n.await("the first lists", func() bool {
 		time.Sleep(time.Second)
 		n.settle() // a status request during a list would add to the CPU time of the start

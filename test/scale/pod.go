@@ -41,6 +41,14 @@ func (n *node) addPods(count int) {
 
 // startPod creates a pod with the nth local address, as a container runtime would.
 func (n *node) startPod(app string, slot int) *pod {
+	p := n.newPod(app, slot)
+	n.cluster.put(p.object())
+	p.cni("ADD")
+	return p
+}
+
+// newPod creates only the network of a pod.
+func (n *node) newPod(app string, slot int) *pod {
 	p := &pod{podSpec: podSpec{homeNamespace, app, nodeName, n.cluster.next(), offset(gateway, slot+1)}}
 	p.veth = fmt.Sprint("veth", p.serial)
 	p.netns = "/run/" + p.veth
@@ -56,8 +64,6 @@ func (n *node) startPod(app string, slot int) *pod {
 		check(netlink.AddrAdd(link, must(netlink.ParseAddr(p.addr.String()+"/32"))))
 		check(netlink.RouteAdd(&netlink.Route{LinkIndex: link.Attrs().Index, Gw: net.ParseIP(gateway)}))
 	})
-	n.cluster.put(p.object())
-	p.cni("ADD")
 	return p
 }
 
