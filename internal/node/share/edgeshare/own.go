@@ -151,12 +151,12 @@ func (o *Own) refreshLocked(now time.Time) {
 	if o.nextRefresh.IsZero() { // nodes that start together must not refresh together
 		o.nextRefresh = now.Add(Refresh - rand.N(Refresh/2))
 	}
-	if now.Before(o.nextRefresh) {
-		return
+	all := !now.Before(o.nextRefresh)
+	if all {
+		o.nextRefresh = now.Add(Refresh)
 	}
-	o.nextRefresh = now.Add(Refresh)
 	for id, s := range o.shared {
-		if s.changed {
+		if s.changed && (all || s.published.isOutdated(&s.edge, now)) {
 			o.due[id] = true
 		}
 	}

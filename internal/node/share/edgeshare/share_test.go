@@ -192,6 +192,20 @@ func TestRefreshPublishesTheLastCalls(t *testing.T) {
 	}
 }
 
+// The counters are read between the sixth and the last connection, which doubles nothing.
+func TestLastCallOfAYoungEdgeIsPublished(t *testing.T) {
+	c, e := newCluster(t, 2), replica(0)
+	e.Last = e.First
+	for _, count := range []uint64{6, 7} {
+		e.AtClient.Allowed = count
+		c.nodes[0].Queue([]flow.Edge{e}, nil)
+		c.round()
+	}
+	c.now = c.now.Add(time.Minute / 2)
+	c.round()
+	c.expect(1, 7, 1)
+}
+
 func TestDescriptionIsReplaced(t *testing.T) {
 	for name, end := range map[string]func(c *cluster, describer *node){
 		"its edge is removed": func(_ *cluster, describer *node) { describer.Queue(nil, []flow.Key{webToAPI}) },

@@ -65,8 +65,12 @@ func sharedOf(e *flow.Edge) sharedEdge {
 // needsUpdate reports whether an edge has changed enough to be published before the next refresh.
 func (t sharedEdge) needsUpdate(e *flow.Edge) bool {
 	current := sharedOf(e)
-	// A young edge does not wait for the next refresh, nor does one that was idle for a whole interval.
-	refresh := min(2*Refresh, max(t.last.Sub(e.First), time.Minute/2))
 	grown := current.count >= 2*t.count || current.activity > t.activity+t.activity/4
-	return current.traits != t.traits || grown || current.last.Sub(t.last) >= refresh
+	return current.traits != t.traits || grown || t.isOutdated(e, e.Last)
+}
+
+// isOutdated reports whether a changed edge should not wait for the next refresh, because it is young or was idle for long.
+func (t sharedEdge) isOutdated(e *flow.Edge, at time.Time) bool {
+	wait := min(2*Refresh, max(t.last.Sub(e.First), time.Minute/2))
+	return at.Sub(t.last) >= wait
 }
