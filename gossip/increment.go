@@ -79,8 +79,11 @@ func (s *State) Increment() ([]byte, error) {
 	for node := range u.pins {
 		out.Pins[node] = s.pins[node]
 	}
+	size := 0
 	for id, keys := range u.states {
-		out.States = append(out.States, s.changesOf(id, keys))
+		d := s.changesOf(id, keys)
+		out.States = append(out.States, d)
+		size += headSize + sizeOf(d.Entries) + len(d.Entries)*entryOverhead
 	}
 	for id := range u.records {
 		if rec, exists := s.replicated.records[id]; exists {
@@ -89,7 +92,7 @@ func (s *State) Increment() ([]byte, error) {
 			out.Expired = append(out.Expired, id)
 		}
 	}
-	return codec.Marshal(&out)
+	return marshalLarge(&out, size)
 }
 
 // changesOf returns the current values of some entries. If the node state was removed, it returns a head without a

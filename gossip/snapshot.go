@@ -1,6 +1,7 @@
 package gossip
 
 import (
+	"bytes"
 	"crypto/ed25519"
 	"errors"
 	"fmt"
@@ -54,11 +55,21 @@ func (s *State) snapshotLocked() ([]byte, error) {
 	for node, key := range s.pins {
 		out.Pins[node] = key
 	}
+	size := s.replicated.bytes
 	for _, ns := range s.states {
+		size += headSize + ns.bytes + ns.Len()*entryOverhead
 		out.NodeStates = append(out.NodeStates, *ns.contents(allBuckets))
 	}
 	out.Records = slices.Collect(maps.Values(s.replicated.records))
-	return codec.Marshal(&out)
+	return marshalLarge(&out, size)
+}
+
+// marshalLarge encodes a value of about size bytes. The codec would double a buffer, copy it and keep it in a pool, which
+// takes several times the memory of the state.
+func marshalLarge(v any, size int) ([]byte, error) {
+	out := bytes.NewBuffer(make([]byte, 0, size+size/16))
+	err := cbor.MarshalToBuffer(v, out)
+	return out.Bytes(), err
 }
 
 // Restore loads the result of [State.Snapshot], including this node's own states, which continue from their stored
