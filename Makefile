@@ -28,7 +28,7 @@ SEED       ?=
 CHAINS     ?= bandwidth calico kata
 export KUBE_BIN ?= $(CURDIR)/.cache/kube/bin
 
-.PHONY: help quick build tools web docs screenshots test test-system test-programs test-platforms slow bench bench-policy bench-cluster bench-scale bench-kube e2e upgrade compare protect probe transitions history clickhouse docker compose limits race nomad resolvers engines kernels eval daytwo timelapse attack lint demo cover fuzz netpol soak stories rollback age release clean
+.PHONY: help quick build tools web docs screenshots test test-system test-programs test-platforms slow bench bench-policy bench-cluster bench-nodes bench-scale bench-kube e2e upgrade compare protect probe transitions history clickhouse docker compose limits race nomad resolvers engines kernels eval daytwo timelapse attack lint demo cover fuzz netpol soak stories rollback age release clean
 
 # The targets for everyday work. `make help` lists them first, and all others as evaluations and upkeep.
 EVERYDAY := build quick test race test-system lint docs web demo release clean
@@ -151,7 +151,7 @@ bench-cluster: ## how long a change takes to reach all nodes: real ones with los
 	@go run ./test/bench/swarm -nodes 10000 -loss 0 -changes 30
 	@go test -run '^$$' -bench 'ColdStart|EndpointMemory' -benchtime 1x ./gossip ./internal/node/share/cluster | grep -E '/op|/endpoint'
 
-bench-nodes: ## memory, gossip and CPU time of one daemon among simulated members; NODES="100 1000 1000-wide 5000 real" (root)
+bench-nodes: ## memory, gossip and CPU time of one daemon among simulated members; NODES="100 1000 1000-elected 1000-wide 5000 real" (root)
 	@scripts/need.sh demo
 	@$(MAKE) --no-print-directory -s tools
 	@BULKHEAD_BIN=$(BIN) go run ./test/scale $(addprefix nodes-,$(or $(NODES),100 1000 5000 real))

@@ -36,6 +36,7 @@ var limits = []struct{ dir, name, unit, what, then string }{
 	{"internal/node", "maxTaps", "", "connections whose protocol is read at once", "not read"},
 	{"internal/node", "maxUnsentBytes", "bytes", "alerts that wait for one receiver", "the oldest is lost, and counted"},
 	{"internal/node", "alertsKept", "", "alerts that a node lists", "the oldest is removed; the alert log has it"},
+	{"gossip", "maxStatesBytes", "bytes", "workloads of the other nodes, and separately their [calls](cluster.md#shared-calls)", "further ones are refused, with an alert"},
 	{"gossip", "maxNodes", "", "members of a cluster", "refused"},
 }
 

@@ -1,9 +1,12 @@
 package main
 
 import (
+	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"strings"
 	"sync/atomic"
+	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/kube/live/livetest"
 )
@@ -19,6 +22,8 @@ type apiServer struct {
 	livetest.Server
 	url      string
 	podLists atomic.Int32
+
+	otherLeader atomic.Bool // another daemon holds the Lease
 }
 
 func newAPIServer() *apiServer {
@@ -34,6 +39,10 @@ func (s *apiServer) put(o object)    { s.Put(o.kind, o.build) }
 func (s *apiServer) delete(o object) { s.Remove(o.kind, o.build) }
 
 func (s *apiServer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	if s.otherLeader.Load() && strings.Contains(r.URL.Path, "/leases/") {
+		fmt.Fprintf(w, `{"metadata": {"resourceVersion": "%d"}, "spec": {"holderIdentity": "other"}}`, time.Now().UnixNano())
+		return
+	}
 	s.Server.ServeHTTP(w, r)
 	if q := r.URL.Query(); r.URL.Path == "/api/v1/pods" && !q.Has("watch") && !q.Has("fieldSelector") {
 		s.podLists.Add(1)

@@ -44,11 +44,12 @@ var namedCases = []testCase{
 	{"footprint", measureFootprint},
 	{"saturated", measureSaturated},
 	{"age", measureAge},
-	nodesCase("nodes-20", 20, 80),
-	nodesCase("nodes-100", 100, 400),
-	nodesCase("nodes-1000", 1000, 2000),
-	nodesCase("nodes-1000-wide", 1000, 10_000),
-	nodesCase("nodes-5000", 5000, 10_000),
+	nodesCase("nodes-20", 20, 80, ordinary),
+	nodesCase("nodes-100", 100, 400, ordinary),
+	nodesCase("nodes-1000", 1000, 2000, ordinary),
+	nodesCase("nodes-1000-elected", 1000, 2000, elected),
+	nodesCase("nodes-1000-wide", 1000, 10_000, ordinary),
+	nodesCase("nodes-5000", 5000, 10_000, ordinary),
 	{"nodes-real", measureRealNodes},
 }
 

@@ -43,11 +43,19 @@ type crowdRun struct {
 	crowd *crowd.Crowd
 }
 
+// role tells whether the daemon is the one that publishes the graphs for teams.
+type role int
+
+const (
+	ordinary role = iota
+	elected
+)
+
 // nodesCase returns the case for a number of simulated members.
-func nodesCase(name string, nodes, services int) testCase {
+func nodesCase(name string, nodes, services int, as role) testCase {
 	return testCase{name, func() {
 		row("**"+name+"**", "%s nodes, %s services", thousands(nodes), thousands(services))
-		r := joinCrowd(crowd.Model{Nodes: nodes, Services: services})
+		r := joinCrowd(crowd.Model{Nodes: nodes, Services: services}, as)
 		r.measureRest()
 		r.measureAnswer()
 		report("peak RSS before any command", r.peakMiB(), "MiB")
@@ -95,10 +103,11 @@ func gossipSettings(bind, seed netip.AddrPort) map[string]any {
 }
 
 // joinCrowd starts the daemon with two pods, of which one calls the other.
-func joinCrowd(model crowd.Model) crowdRun {
+func joinCrowd(model crowd.Model, as role) crowdRun {
 	check(os.WriteFile("/proc/sys/net/ipv4/ip_forward", []byte("1"), 0))
 	check(netlink.RouteAdd(localRoute(must(netlink.LinkByName("lo")), crowd.NodeBlock)))
 	r := crowdRun{newNode(clusterOf(model), "learn"), crowd.New(model, labelsOf)}
+	r.cluster.otherLeader.Store(as == ordinary)
 	size := crowd.SizeOf(r.crowd.State())
 	report(figureState, float64(size.EndpointBytes+size.EdgeBytes)/1e6, "MB")
 	report("calls in that state", float64(size.EdgeBytes)/1e6, "MB")
@@ -207,6 +216,7 @@ func (r crowdRun) measureProtect() {
 		r.crowd.TakeRequests()
 		before, code := r.cpu(), 0
 		if output, code = kubectl([]int{stepsRemain}, "protect", "--yes", "--accept", "traffic,start"); code != 0 {
+			log.Printf("run %d of protect left steps, after %s of CPU time and the requests %v", step+1, ms(r.cpu()-before), r.crowd.TakeRequests())
 			continue
 		}
 		report(fmt.Sprintf("CPU for run %d of `protect`, which enforces with %d dead nodes", step+1, deadNodes), (r.cpu() - before).Seconds(), "s")

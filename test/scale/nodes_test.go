@@ -28,9 +28,9 @@ func TestSmallCrowd(t *testing.T) {
 	for name, limit := range map[string]float64{
 		figureState:        1, // MB; a description on every node takes three times that
 		figureDescriptions: 1,
-		figureRefresh:      500, // kB; a slow daemon fetches the change for each of its broadcasts
-		figureSurveys:      2,
-		figureRequests:     20,
+		figureRefresh:      100, // kB; a slow daemon fetches the change for each of its broadcasts
+		figureSurveys:      1,
+		figureRequests:     14,
 	} {
 		i := slices.IndexFunc(samples, func(s sample) bool { return s.Name == name })
 		if i < 0 {

@@ -129,3 +129,16 @@ func TestCounter(t *testing.T) {
 		t.Errorf("total %d with %d increments apart, want 3000", all.Total(), len(all.Recent))
 	}
 }
+
+func TestNearlyFullTableIsReportedOnce(t *testing.T) {
+	now := time.Now()
+	c := newCopy(nil, &now, 10_000)
+	var log strings.Builder
+	c.log = slog.New(slog.NewTextHandler(&log, nil))
+	for i, want := range []int{0, 0, 0, 0, 0, 0, 0, 1, 1} {
+		c.notes.Add(fmt.Sprint(i), note{Text: strings.Repeat("x", 1000)})
+		if got := strings.Count(log.String(), "kind=notes"); got != want || c.dropped > 0 {
+			t.Errorf("%d records: %d warnings and %d dropped, want %d and none", i+1, got, c.dropped, want)
+		}
+	}
+}

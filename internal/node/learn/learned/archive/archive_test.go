@@ -158,3 +158,13 @@ func TestSuperseded(t *testing.T) {
 		}
 	}
 }
+
+func TestDetailsArriveAfterCounts(t *testing.T) {
+	a, e := newArchive(), edge("backup", day)
+	a.Add([]flow.Edge{e})
+	e.Names.Items = []flow.Seen[flow.DNSName]{{What: "store.example.com"}}
+	a.Add([]flow.Edge{e})
+	if got := a.Edges()[0].Names.Items; len(got) != 1 {
+		t.Errorf("names %v, want the one that was added later", got)
+	}
+}
