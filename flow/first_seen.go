@@ -85,6 +85,9 @@ func (l *Earliest[T]) note(value T, at time.Time, limit int) bool {
 }
 
 func (l *Earliest[T]) merge(o Earliest[T], limit int) {
+	if l.Items == nil && len(o.Items) > 0 {
+		l.Items = make([]Seen[T], 0, min(len(o.Items), limit))
+	}
 	for _, item := range o.Items {
 		l.note(item.What, item.At, limit)
 	}

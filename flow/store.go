@@ -49,13 +49,13 @@ func (g *Graph) Restore(edges []Edge) {
 	defer g.mu.Unlock()
 	g.changes++
 	for i := range edges {
-		e := edges[i].clone()
-		n := g.restoreLocked(&e)
+		e := &edges[i] // absorb copies its lists
+		n := g.restoreLocked(e)
 		if n == nil {
 			continue
 		}
 		n.Labelled = n.Labelled || e.Labelled
-		n.absorb(&e, g.lim)
+		n.absorb(e, g.lim)
 		if n.Key == e.Key {
 			n.saved = true
 			continue
