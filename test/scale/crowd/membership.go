@@ -10,13 +10,15 @@ import (
 	"time"
 
 	"github.com/fxamacker/cbor/v2"
-	"github.com/hashicorp/memberlist"
 
 	"github.com/bulkhead-firewall/bulkhead/gossip"
 )
 
 // protocol is the version of gossip that the members announce.
 const protocol = 2
+
+// stateDead is memberlist's state of a dead node.
+const stateDead = 2
 
 type ping struct{ SeqNo uint32 }
 
@@ -27,7 +29,7 @@ type nodeState struct {
 	Addr, Meta  []byte
 	Port        uint16
 	Incarnation uint32
-	State       memberlist.NodeStateType
+	State       int
 	Vsn         []uint8
 }
 
@@ -133,9 +135,9 @@ func (c *Crowd) membership(from *member) []byte {
 	values := []any{pushPullHeader{len(c.members), len(summary)}}
 	for _, m := range c.members {
 		n := nodeState{Name: m.name, Addr: NodeAddr(m.number).AsSlice(), Port: Port, Meta: m.meta, Incarnation: 1}
-		n.Vsn = []uint8{memberlist.ProtocolVersionMin, memberlist.ProtocolVersionMax, memberlist.ProtocolVersion2Compatible, 1, protocol, 1}
+		n.Vsn = []uint8{1, 5, 2, 1, protocol, 1} // the lowest, highest and current version of memberlist, and of gossip
 		if m.dead.Load() {
-			n.State = memberlist.StateDead
+			n.State = stateDead
 		}
 		values = append(values, n)
 	}
