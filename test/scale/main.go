@@ -46,6 +46,13 @@ var namedCases = []testCase{
 	{"blocks", measureBlocks},
 	{"saturated", measureSaturated},
 	{"age", measureAge},
+	nodesCase("nodes-20", 20, 80, ordinary),
+	nodesCase("nodes-100", 100, 400, ordinary),
+	nodesCase("nodes-1000", 1000, 2000, ordinary),
+	nodesCase("nodes-1000-elected", 1000, 2000, elected),
+	nodesCase("nodes-1000-wide", 1000, 10_000, ordinary),
+	nodesCase("nodes-5000", 5000, 10_000, ordinary),
+	{"nodes-real", measureRealNodes},
 }
 
 func main() {
