@@ -26,6 +26,7 @@ const callWorld = "nc -w 100 192.0.2.1 9999"
 var programs = []struct{ name, script, want string }{
 	{"own", "exec " + callWorld, ""},
 	{"chown", "chown 1:1 /bin/busybox; chmod 775 /bin/busybox; exec /bin/busybox " + callWorld, ""},
+	{"upgraded", "exec 3</bin/busybox; cp /bin/busybox /tmp/; mv /tmp/busybox /bin/; exec -a busybox /proc/self/fd/3 " + callWorld, ""},
 	{"copied", "cp /bin/busybox /tmp/; exec /tmp/busybox " + callWorld, "written"},
 	{"unpacked", "cp -p /bin/busybox /tmp/; exec /tmp/busybox " + callWorld, "written"}, // with the time of the image
 	{"replaced", "cp /bin/busybox /tmp/; mv /tmp/busybox /bin/; exec /bin/busybox " + callWorld, "written"},

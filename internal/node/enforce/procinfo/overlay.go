@@ -22,6 +22,14 @@ func rootOverlay(mountinfo string) *overlay {
 	return parseOverlay(root.options)
 }
 
+// isInLayers reports whether the root is an overlay whose image is known to have a file.
+func isInLayers(mountinfo, path string, f file) (has bool) {
+	if layers := rootOverlay(mountinfo); layers != nil {
+		has, _ = layers.hasBelow(path, f)
+	}
+	return has
+}
+
 // parseOverlay reads the options of a mount.
 func parseOverlay(options string) *overlay {
 	o, upper := &overlay{}, ""

@@ -38,6 +38,8 @@ func notInImage(pid int, pids []int, end time.Duration) string {
 	switch {
 	case volume.readOnly: // the container cannot have changed it
 		return ""
+	case deleted && exe.mount == root.mount && isInLayers(at+"mountinfo", path, exe): // a package upgrade has replaced it
+		return ""
 	case deleted && !mayBeShared:
 		return program.Deleted
 	case !isWritten(pid, pids, path, exe, root, end):
