@@ -48,6 +48,7 @@ func TestProgramsUnderDocker(t *testing.T) {
 		start(p.name, "bad", p.script)
 	}
 	start("volume", "bad", "cp -p /bin/busybox /www/; exec /www/busybox "+callWorld, "--tmpfs", "/www:exec")
+	start("twice", "bad", "cp /bin/busybox /rw/; exec /ro/busybox "+callWorld, "-v", "tools:/rw", "-v", "tools:/ro:ro")
 	start("restarted", "bad", "exec /tmp/busybox "+callWorld)
 	d.docker("exec", "restarted", "cp", "/bin/busybox", "/tmp/")
 	d.docker("restart", "-t", "0", "restarted")
@@ -56,11 +57,13 @@ func TestProgramsUnderDocker(t *testing.T) {
 		release(p.name)
 	}
 	release("volume")
+	release("twice")
 	release("restarted")
 	for _, p := range programs {
 		d.wantProgram("default/"+p.name, p.want)
 	}
 	d.wantProgram("default/volume", "written")
+	d.wantProgram("default/twice", "written")
 	d.wantProgram("default/restarted", "written")
 
 	// During learning, the call passes and is held. One decision accepts the service's later programs.
@@ -124,10 +127,12 @@ func TestProgramsOnAllowedCalls(t *testing.T) {
 	// The host upgrades a program that it shares as a file, in a read-only folder and in a writable one.
 	tools := d.path("tools")
 	upgrade := func() {
-		d.run("sh", "-c", `mkdir -p "$0" && cp "$(command -v busybox)" "$0/new" && mv "$0/new" "$0/busybox"`, tools)
+		for _, folder := range []string{tools, tools + "-ro"} {
+			d.run("sh", "-c", `mkdir -p "$0" && cp "$(command -v busybox)" "$0/new" && mv "$0/new" "$0/busybox"`, folder)
+		}
 	}
 	upgrade()
-	start("shared", "sleep 1000", "-v", tools+"/busybox:/file/busybox", "-v", tools+":/ro:ro", "-v", tools+":/rw")
+	start("shared", "sleep 1000", "-v", tools+"/busybox:/file/busybox", "-v", tools+"-ro:/ro:ro", "-v", tools+":/rw")
 	d.wantRules("shared")
 	callFrom := func(folders ...string) {
 		for _, folder := range folders {

@@ -36,7 +36,7 @@ func notInImage(pid int, pids []int, end time.Duration) string {
 	isFileMount := volume.point == path
 	mayBeShared := isFileMount || volume.kind != "" && volume.kind != "tmpfs"
 	switch {
-	case volume.readOnly: // the container cannot have changed it
+	case volume.readOnly && !isWritable(at+"mountinfo", volume, path): // the container cannot have changed it
 		return ""
 	case deleted && exe.mount == root.mount && isInLayers(at+"mountinfo", path, exe): // a package upgrade has replaced it
 		return ""
