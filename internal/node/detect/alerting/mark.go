@@ -251,7 +251,11 @@ func (am *Manager) AckDecided(client string) {
 // allDecided reports whether every edge of an alert has a review decision.
 func allDecided(known []flow.Edge, a *alert.Alert) bool {
 	for _, e := range a.Details.Edges {
-		if learned := edgeOfAlert(known, a, e); learned == nil || learned.Decision.At.IsZero() {
+		learned := edgeOfAlert(known, a, e)
+		if learned == nil || learned.Decision.At.IsZero() {
+			return false
+		}
+		if e.OnlyProgram() && learned.Decision.At.Before(e.First) { // whoever decided did not know of the program
 			return false
 		}
 	}
