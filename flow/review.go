@@ -103,7 +103,7 @@ func (r *reviewer) suspicion(e *Edge) string {
 		return ""
 	}
 	if why := e.Process.NotInImage; why != "" {
-		return "it was made by a program that " + program.Why(why)
+		return "it was made by a program that " + program.Why(why) + "; a denial also applies to the service's own programs"
 	}
 	if p := r.probing(e); p != nil {
 		return fmt.Sprintf("%s first called it while probing %d closed ports, starting with %s",

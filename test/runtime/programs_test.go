@@ -157,7 +157,9 @@ func TestProgramsOnAllowedCalls(t *testing.T) {
 		d.docker("exec", "-d", name, "sh", "-c", dropped)
 	}
 	a := d.wantProgram("default/web", "written")
-	d.wantProgram("default/learner", "written")
+	if got := d.wantProgram("default/learner", "written").Reason; strings.Contains(got, "held") {
+		t.Errorf("got %q, want no hold of a call that the image's program needs", got)
+	}
 	awaitSessions("web", 2)
 	if out, _ := d.bulkhead("alerts", "show", a.ID); strings.Contains(out, "bulkhead deny") || !strings.Contains(out, "bulkhead quarantine") {
 		t.Errorf("got the following, want a quarantine as advice, and no denial of a call that the service needs:\n%s", out)
@@ -170,7 +172,7 @@ func TestProgramsOnAllowedCalls(t *testing.T) {
 	for _, e := range graph.Edges {
 		verdicts[strings.TrimPrefix(e.Client, "default/")] = e.Verdict
 	}
-	want := map[string]string{"older": api.VerdictHeld, "learner": api.VerdictHeld, "web": api.VerdictAllow, "shared": api.VerdictOpen}
+	want := map[string]string{"older": api.VerdictHeld, "learner": api.VerdictOpen, "web": api.VerdictAllow, "shared": api.VerdictOpen}
 	if !maps.Equal(verdicts, want) {
 		t.Errorf("got %v, want %v; the graph: %s", verdicts, want, out)
 	}

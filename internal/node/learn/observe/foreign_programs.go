@@ -130,8 +130,8 @@ func (ob *Observer) holdsForProgram(e *Event) bool {
 	if !isForeign(e.Process) || k.Client == k.Server {
 		return false
 	}
-	edge, _ := ob.Graph.Edge(k) // an unknown one has no decision
-	return ob.learns(k.Client.Service) && edge.Decision.At.IsZero()
+	edge, _ := ob.Graph.Edge(k) // an unknown one has no process
+	return ob.learns(k.Client.Service) && isForeign(&edge.Process) && edge.Decision.At.IsZero()
 }
 
 func isForeign(p *flow.Process) bool { return p != nil && p.NotInImage != "" }

@@ -45,11 +45,11 @@ func (ob *Observer) findProcess(c *Call, l *Lesson) *flow.Process {
 	return process
 }
 
-// openedBy adds a process to the edges of a call. Review holds them if its program was not in the image, so after
-// learning such a program does not replace the one that the edge has.
+// openedBy adds a process to the edges of a call. Review holds them if its program was not in the image, so such a
+// program does not replace the image's own, which needs the call.
 func (ob *Observer) openedBy(s flow.Sighting, p *flow.Process) {
 	for _, k := range append([]flow.Key{s.Key}, s.More...) {
-		if !isForeign(p) || ob.learns(k.Client.Service) || !ob.hasProcess(k) {
+		if !isForeign(p) || !ob.hasProcess(k) {
 			ob.Graph.OpenedBy(k, *p)
 		}
 	}
