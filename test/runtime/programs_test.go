@@ -26,6 +26,7 @@ const callWorld = "nc -w 100 192.0.2.1 9999"
 var programs = []struct{ name, script, want string }{
 	{"own", "exec " + callWorld, ""},
 	{"chown", "chown 1:1 /bin/busybox; chmod 775 /bin/busybox; exec /bin/busybox " + callWorld, ""},
+	{"upgraded", "exec 3</bin/busybox; cp /bin/busybox /tmp/; mv /tmp/busybox /bin/; exec -a busybox /proc/self/fd/3 " + callWorld, ""},
 	{"copied", "cp /bin/busybox /tmp/; exec /tmp/busybox " + callWorld, "written"},
 	{"unpacked", "cp -p /bin/busybox /tmp/; exec /tmp/busybox " + callWorld, "written"}, // with the time of the image
 	{"replaced", "cp /bin/busybox /tmp/; mv /tmp/busybox /bin/; exec /bin/busybox " + callWorld, "written"},
@@ -47,6 +48,7 @@ func TestProgramsUnderDocker(t *testing.T) {
 		start(p.name, "bad", p.script)
 	}
 	start("volume", "bad", "cp -p /bin/busybox /www/; exec /www/busybox "+callWorld, "--tmpfs", "/www:exec")
+	start("twice", "bad", "cp /bin/busybox /rw/; exec /ro/busybox "+callWorld, "-v", "tools:/rw", "-v", "tools:/ro:ro")
 	start("restarted", "bad", "exec /tmp/busybox "+callWorld)
 	d.docker("exec", "restarted", "cp", "/bin/busybox", "/tmp/")
 	d.docker("restart", "-t", "0", "restarted")
@@ -55,11 +57,13 @@ func TestProgramsUnderDocker(t *testing.T) {
 		release(p.name)
 	}
 	release("volume")
+	release("twice")
 	release("restarted")
 	for _, p := range programs {
 		d.wantProgram("default/"+p.name, p.want)
 	}
 	d.wantProgram("default/volume", "written")
+	d.wantProgram("default/twice", "written")
 	d.wantProgram("default/restarted", "written")
 
 	// During learning, the call passes and is held. One decision accepts the service's later programs.
@@ -123,10 +127,12 @@ func TestProgramsOnAllowedCalls(t *testing.T) {
 	// The host upgrades a program that it shares as a file, in a read-only folder and in a writable one.
 	tools := d.path("tools")
 	upgrade := func() {
-		d.run("sh", "-c", `mkdir -p "$0" && cp "$(command -v busybox)" "$0/new" && mv "$0/new" "$0/busybox"`, tools)
+		for _, folder := range []string{tools, tools + "-ro"} {
+			d.run("sh", "-c", `mkdir -p "$0" && cp "$(command -v busybox)" "$0/new" && mv "$0/new" "$0/busybox"`, folder)
+		}
 	}
 	upgrade()
-	start("shared", "sleep 1000", "-v", tools+"/busybox:/file/busybox", "-v", tools+":/ro:ro", "-v", tools+":/rw")
+	start("shared", "sleep 1000", "-v", tools+"/busybox:/file/busybox", "-v", tools+"-ro:/ro:ro", "-v", tools+":/rw")
 	d.wantRules("shared")
 	callFrom := func(folders ...string) {
 		for _, folder := range folders {
@@ -151,7 +157,9 @@ func TestProgramsOnAllowedCalls(t *testing.T) {
 		d.docker("exec", "-d", name, "sh", "-c", dropped)
 	}
 	a := d.wantProgram("default/web", "written")
-	d.wantProgram("default/learner", "written")
+	if got := d.wantProgram("default/learner", "written").Reason; strings.Contains(got, "held") {
+		t.Errorf("got %q, want no hold of a call that the image's program needs", got)
+	}
 	awaitSessions("web", 2)
 	if out, _ := d.bulkhead("alerts", "show", a.ID); strings.Contains(out, "bulkhead deny") || !strings.Contains(out, "bulkhead quarantine") {
 		t.Errorf("got the following, want a quarantine as advice, and no denial of a call that the service needs:\n%s", out)
@@ -164,7 +172,7 @@ func TestProgramsOnAllowedCalls(t *testing.T) {
 	for _, e := range graph.Edges {
 		verdicts[strings.TrimPrefix(e.Client, "default/")] = e.Verdict
 	}
-	want := map[string]string{"older": api.VerdictHeld, "learner": api.VerdictHeld, "web": api.VerdictAllow, "shared": api.VerdictOpen}
+	want := map[string]string{"older": api.VerdictHeld, "learner": api.VerdictOpen, "web": api.VerdictAllow, "shared": api.VerdictOpen}
 	if !maps.Equal(verdicts, want) {
 		t.Errorf("got %v, want %v; the graph: %s", verdicts, want, out)
 	}
