@@ -70,7 +70,7 @@ func (b *Cluster) quarantine(ctx context.Context, r api.QuarantineRequest) (api.
 			out.Quarantines[i].Source = state.QuarantineByNamespace
 		}
 		out.Warnings = append(out.Warnings, fragile...)
-		out.Ended = preview.Ended // the daemon may have seen their lifts already
+		out.Clients, out.Ended = preview.Clients, preview.Ended // the daemon may have seen the annotation already
 		err = withSuffix(err, "; the change is stored in the Namespace")
 	}
 	return out, err

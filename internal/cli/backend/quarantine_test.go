@@ -3,7 +3,9 @@ package backend
 import (
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
@@ -71,5 +73,22 @@ func TestQuarantineWarnsOfReplacedNamespace(t *testing.T) {
 				t.Errorf("%s, %+v: got the warnings %q and error %v, want one: %t", options, r, got.Warnings, err, want)
 			}
 		}
+	}
+}
+
+func TestQuarantineNamesTheClientsThatItCutsOff(t *testing.T) {
+	c := newCluster(t)
+
+	// The daemon applies the annotation before the plugin asks it for the result.
+	var annotated atomic.Bool
+	c.setFailure(func(r *http.Request) int {
+		if annotated.Swap(r.Method == http.MethodPatch) {
+			c.node.Kubernetes.CatchUp(r.Context())
+		}
+		return 0
+	})
+	got, err := c.client.Quarantine(t.Context(), api.QuarantineRequest{Services: []string{"shop/db"}})
+	if want := []string{"shop/api", "shop/web"}; err != nil || !slices.Equal(got.Clients, want) {
+		t.Errorf("got the clients %q and error %v, want %q", got.Clients, err, want)
 	}
 }
