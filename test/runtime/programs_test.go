@@ -77,7 +77,7 @@ func TestProgramsUnderDocker(t *testing.T) {
 	if out, _ := d.bulkhead("review"); !strings.Contains(out, "written after its container started") {
 		t.Errorf("review lacks the call:\n%s", out)
 	}
-	if out, ok := d.bulkhead("allow", held.ID, "change:programs"); !ok {
+	if out, ok := d.bulkhead("allow", held.ID, "change:programs"); !ok || !strings.Contains(out, "may now run programs") {
 		t.Fatalf("allow: %s", out)
 	}
 	d.wantNextProgram(9998, "")

@@ -16,6 +16,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/model/change"
 	"github.com/bulkhead-firewall/bulkhead/internal/policytools/folder"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/program"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 )
 
@@ -246,12 +247,18 @@ func (a *app) summary(o Decided, d *decision, achieved bool) string {
 	} else if isTeam { // it cannot read the policies of others
 		verdict = "allowed by the policies of your namespace"
 	}
+	acceptsPrograms := !d.intent.Deny && d.out == "" && slices.Contains(d.intent.Subjects, program.Subject)
+	onlyPrograms := acceptsPrograms && len(o.Edits)+len(o.Edges) == 0
 
 	switch {
 	case !achieved && d.intent.Deny && len(o.Edges) > 0 && o.Result != nil && len(o.Obstacles) > 0:
 		return "The denial is recorded, so generated policies leave the call out."
 	case !achieved:
 		return ""
+	case onlyPrograms && d.DryRun:
+		return "This would accept programs that were not in the service's image. Nothing was changed (dry run)."
+	case onlyPrograms:
+		return "The service may now run programs that were not in its image. The calls of this alert still need a decision."
 	case len(o.Pending) > 0 && (len(o.Edges) == 0 || len(o.Edits) > 0) && !d.DryRun && d.out == "":
 		return "The denial is recorded, but does not apply yet."
 	case len(o.Edits) == 0 && d.intent.Deny && len(o.Edges) > 0 && !d.DryRun && len(o.Notes) > 0:
