@@ -9,6 +9,28 @@ import (
 // docs/guides/upgrade.md is generated from it.
 var corrections = []*correction{
 	{
+		since: "v0.9.0", commands: "previews, `protect`, `policy promote`, `exposure`",
+		result: "In Kubernetes, a missing node makes them incomplete only for [the services that it concerns](../reference/cluster.md#what-a-missing-node-holds-back). " +
+			"Each of those has its own consequence `incomplete`.",
+	},
+	{
+		since: "v0.9.0", commands: "the status of a policy",
+		result: "`Active` stays true while a node without its pods is missing. The counts of nodes are those of its last write.",
+	},
+	{
+		since: "v0.9.0", commands: "`alerts`",
+		result: "A program that was not in the image also raises the high alert on an allowed call. " +
+			"A program in a read-only volume, or one that the host has replaced, raises none.",
+	},
+	{
+		since: "v0.9.0", commands: "`rules`, `trace`",
+		result: "The rules compare a few CIDR blocks directly, and omit the sets that a workload does not need. No verdict changes.",
+	},
+	{
+		since: "v0.9.0", commands: "`flows`, `exposure --since`",
+		result: "They have a gap with the reason `restored` for rows that `history.store` has lost.",
+	},
+	{
 		since: "v0.9.0", commands: "Deny rules for `network: dns`",
 		result: "They also block queries straight to the pods behind a resolver's Service, which is where a socket load balancer sends all queries. " +
 			"To keep a client's DNS working, allow those pods in a policy of an earlier priority.",
