@@ -311,6 +311,9 @@ func (g *generator) heedQuarantine(take func(steps ...string), d dice) {
 }
 
 func (p *player) showAlert(args []string) {
+	if p.witness != nil && p.hadBareReplica { // its peers deny it only since v0.9.0, so the Nth alert is another one
+		return
+	}
 	n, _ := parsePorts(args[0])
 	list := filter(p.terminal.alerts(), func(a alert) bool { return a.Kind == "denied" })
 	if p.witness != nil { // two releases have to show the same alert, but the order of concurrent calls varies

@@ -81,6 +81,15 @@ func (d difference) losesResolverPod() bool {
 	return change["direction"] == "egress" && change["gains"] == nil && isService(peer) && strings.HasSuffix(lost, fmt.Sprint("/", resolverPodPort))
 }
 
+// omitsAcknowledgedLookup reports whether a list of denials lacks a lookup whose alert is acknowledged.
+func (d difference) omitsAcknowledgedLookup() bool {
+	denial, _ := d.want.(object)
+	if d.subject != ".denials[]" || d.got != nil || denial["protocol"] != "lookup" {
+		return false
+	}
+	return slices.Contains(d.acknowledged, call{fmt.Sprint(denial["client"]), fmt.Sprint(denial["server"]), lookup})
+}
+
 // raisesMode reports whether a service has a stricter mode than with the previous release.
 func (d difference) raisesMode() bool {
 	order := []string{"learn", "alert", "enforce"}
@@ -88,8 +97,8 @@ func (d difference) raisesMode() bool {
 	return d.subject == ofMode && slices.Index(order, got) > slices.Index(order, want)
 }
 
-// joinsRows reports whether a history has fewer rows, for the same number of edits.
-func (d difference) joinsRows() bool {
+// regroupsRows reports whether a history has another number of rows, for the same number of edits.
+func (d difference) regroupsRows() bool {
 	count := func(c typedCommand) (rows, edits int) {
 		var history []struct{ Created, Changed, Removed, Modes int }
 		_ = json.Unmarshal([]byte(c.stdout), &history) // other output has no rows
@@ -100,7 +109,7 @@ func (d difference) joinsRows() bool {
 	}
 	formerRows, formerEdits := count(d.previous)
 	rows, edits := count(d.current)
-	return rows < formerRows && edits == formerEdits
+	return rows != formerRows && edits == formerEdits
 }
 
 // setsNamespace reports whether a command gives one of some modes to a namespace of Kubernetes.

@@ -14,6 +14,11 @@ var corrections = []*correction{
 			"Each of those has its own consequence `incomplete`.",
 	},
 	{
+		since: "v0.9.0", commands: "`graph`, `learn`, `cluster status`",
+		result: "Nodes share each call once, so a call names fewer workloads of other nodes, usually four at each end. " +
+			"`runs` counts only those, and `entries` counts a block of calls as one.",
+	},
+	{
 		since: "v0.9.0", commands: "the status of a policy",
 		result: "`Active` stays true while a node without its pods is missing. The counts of nodes are those of its last write.",
 	},
@@ -251,6 +256,7 @@ var corrections = []*correction{
 		since: "v0.9.0", commands: "`protect`, `review`",
 		result: "They omit the blocked calls of an acknowledged alert until those occur again; `review --all` lists them. " +
 			"For a call that belongs to an attack, `deny` precedes `allow`.",
+		explains: func(d difference) bool { return d.in("protect") && d.omitsAcknowledgedLookup() },
 	},
 	{
 		since: "v0.9.0", commands: "`bulkheadd`",
@@ -382,10 +388,10 @@ var corrections = []*correction{
 	},
 	{
 		since: "v0.8.0", commands: "`policy history`",
-		result: "In Kubernetes, the objects that one command has written are always one row.",
+		result: "In Kubernetes, the objects that one command has written are always one row with its user, however soon the next command follows.",
 		explains: func(d difference) bool {
-			isAboutRows := slices.Contains([]string{"[]", "[].created", "[].changed", "[].removed", "[].modes"}, d.subject)
-			return d.in("policy history") && isAboutRows && d.joinsRows()
+			isAboutRows := slices.Contains([]string{"[]", "[].created", "[].changed", "[].removed", "[].modes", "[].who"}, d.subject)
+			return d.in("policy history") && isAboutRows && d.regroupsRows()
 		},
 	},
 	{

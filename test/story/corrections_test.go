@@ -66,6 +66,7 @@ func TestCorrectionsExplainNoPlantedFault(t *testing.T) {
 		"lost packets":    {subject: ofPackets, about: "shop/web shop/db 5432", want: true, got: false},
 		"a lower mode":    {subject: ofMode, about: "shop/db", want: "enforce", got: "learn"},
 		"a missing field": {subject: ".steps[].services", want: []any{"shop/db"}},
+		"a hidden lookup": {subject: ".denials[]", want: object{"client": "shop/web", "server": "pay.example", "protocol": "lookup"}},
 		"another loss":    {subject: ".effect.changes[]", got: object{"direction": "egress", "peer": "shop/db", "loses": "TCP/5432"}},
 	}
 

@@ -13,6 +13,8 @@ type outcome struct {
 	matrix   matrix        // after the step
 	sent     map[call]bool // the calls that were made with real packets, and whether they passed
 	isIdle   bool          // the step has not found what it is about in the outputs
+
+	acknowledged []call // the denied lookups whose alerts are acknowledged, after a step with a command
 }
 
 // The subjects of the differences that are not about a JSON value.
@@ -33,6 +35,7 @@ type difference struct {
 
 	// The command with each release. For a difference of the whole step, they are its last commands, if it has any.
 	previous, current typedCommand
+	acknowledged      []call // that of this release's outcome
 
 	subject   string // one of the constants, or the path of a JSON value, such as ".steps[].action"
 	about     string // the call or the service, for a subject of the matrix
@@ -155,7 +158,7 @@ func (d difference) continues(former difference) bool {
 
 // differencesOf compares the outcomes of one step.
 func differencesOf(number int, previous, current outcome) (out []difference) {
-	d := difference{number: number, step: previous.step}
+	d := difference{number: number, step: previous.step, acknowledged: current.acknowledged}
 	add := func(subject, about string, want, got any) {
 		d.subject, d.about, d.want, d.got = subject, about, want, got
 		out = append(out, d)

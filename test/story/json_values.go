@@ -199,7 +199,10 @@ func isText(path string, v any) bool {
 	return words >= sentenceWords || words > 1 && slices.Contains(proseKeys, key) || argumentsOf(text) != nil
 }
 
-func isManifest(text string) bool { return strings.Contains("\n"+text, "\napiVersion: ") }
+// isManifest reports whether a text has Kubernetes objects, as YAML or as JSON.
+func isManifest(text string) bool {
+	return strings.Contains("\n"+text, "\napiVersion: ") || strings.Contains("\n"+text, "\n"+`{"apiVersion":`)
+}
 
 // decodeYAML returns the objects of a manifest. An invalid one is nil.
 func decodeYAML(text string) (objects []any) {

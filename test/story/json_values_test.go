@@ -17,6 +17,7 @@ func TestCompareJSON(t *testing.T) {
 		{"another alert", `[{"id":"92m38d"}]`, `[{"id":"1p824w"}]`, nil},
 		{"other sentences", `{"notes":["db has no policy yet"]}`, `{"notes":["no policy selects db","web is open"]}`, nil},
 		{"a command with another flag", `{"next":"bulkhead protect"}`, `{"next":"bulkhead protect -n shop"}`, nil},
+		{"a new key of a policy in JSON", `{"yaml":"{\"apiVersion\":\"v1\"}"}`, `{"yaml":"{\"apiVersion\":\"v1\",\"a\":1}"}`, nil},
 		{"another layout of YAML", `{"yaml":"apiVersion: v1\nspec: {a: 1}"}`, `{"yaml":"# note\napiVersion: v1\nspec:\n  a: 1"}`, nil},
 		{"JSON instead of text", `Done.`, `{"done":true}`, nil},
 
@@ -32,6 +33,7 @@ func TestCompareJSON(t *testing.T) {
 		{"a lost element", `["shop/db","shop/web"]`, `["shop/web"]`, []string{"[]"}},
 		{"a new element", `[{"n":"a"}]`, `[{"n":"b"},{"n":"a"}]`, []string{"[]"}},
 		{"another command", `{"next":"bulkhead protect"}`, `{"next":"bulkhead status"}`, []string{".next"}},
+		{"another policy in JSON", `{"yaml":"{\"apiVersion\":\"v1\"}"}`, `{"yaml":"{\"apiVersion\":\"v2\"}"}`, []string{".yaml[].apiVersion"}},
 		{"another policy", `{"yaml":"apiVersion: v1\nspec: {a: 1}"}`, `{"yaml":"apiVersion: v1\nspec: {a: 2}"}`, []string{".yaml[].spec.a"}},
 		{"text instead of JSON", `{"done":true}`, `Done.`, []string{""}},
 	} {

@@ -28,7 +28,7 @@ var laws = []law{
 	{"during a step, a call whose verdict stays never gets the other one, a revoked connection ends, and no alert blames a container", (*checker).hasNoThirdState},
 	{"every call and change is in the history as it happened, or in a stated gap", (*checker).historyIsTrue},
 	{"after a node is added, replaced or lost, every command decides as before, or states a gap of that node", func(*checker, *turn) {}}, // see law_nodes.go
-	{"a quarantine opens nothing, and holds at both ends", func(*checker, *turn) {}},                                               // see quarantine.go
+	{"a quarantine opens nothing, and holds at both ends", func(*checker, *turn) {}},                                                     // see quarantine.go
 	{"a suggested command changes the matrix by what its suggestion states; after a suggested restart, all calls still pass", (*checker).adviceHolds},
 	{"if another tool lets a forbidden call pass, one alert reports it, and its command restores the matrix", func(*checker, *turn) {}}, // see law_losses.go
 }

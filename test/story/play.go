@@ -70,9 +70,10 @@ type player struct {
 
 	lastTurn time.Time // its end
 
-	keepsCalling bool     // see [player.change]
-	draining     *service // it has no listeners during a change
-	backup       *backup  // the latest one
+	keepsCalling   bool     // see [player.change]
+	draining       *service // it has no listeners during a change
+	backup         *backup  // the latest one
+	hadBareReplica bool     // a replica of a quarantined service has run without rules
 
 	printed    []printedCommand // the latest first
 	questions  []question       // of the latest run of protect

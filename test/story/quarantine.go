@@ -103,6 +103,7 @@ func (p *player) disturb(t *turn, q *isolation, what string) (restore func()) {
 			s.pods = s.pods[:last]
 		}
 	case what == unattendedReplica && p.kubernetes && !s.resolves && !s.job && q.set.code == 0:
+		p.hadBareReplica = true
 		p.probeUnattendedReplica(t, q)
 	case what == "emergency" && !p.team && !p.switchIsOn():
 		q.switched = true

@@ -71,7 +71,26 @@ func (p *player) outcomeOf(step string, turns, commands int) outcome {
 		maps.Copy(o.sent, t.unattended)
 		maps.Copy(o.sent, t.sent)
 	}
+	if len(o.commands) > 0 {
+		o.acknowledged = p.terminal.acknowledgedLookups()
+	}
 	return o
+}
+
+// acknowledgedLookups returns the denied lookups whose alerts are acknowledged.
+func (h *host) acknowledgedLookups() (lookups []call) {
+	var alerts []struct {
+		Kind           string
+		Client, Server struct{ Service, Name string }
+		Details        struct{ Acked string }
+	}
+	_ = h.request("/v1/alerts", nil, &alerts) // without a daemon, nothing is excused
+	for _, a := range alerts {
+		if a.Kind == "denied-lookup" && a.Details.Acked != "" {
+			lookups = append(lookups, call{a.Client.Service, a.Server.Name, lookup})
+		}
+	}
+	return lookups
 }
 
 // readFolder returns the files of a folder, or none if it does not exist.
