@@ -28,6 +28,10 @@ var corrections = []*correction{
 			"A program in a read-only volume, or one that the host has replaced, raises none.",
 	},
 	{
+		since: "v0.9.0", commands: "`deny ID`, `quarantine`",
+		result: "During a quarantine, they also list the calls and the clients that only it blocks.",
+	},
+	{
 		since: "v0.9.0", commands: "`rules`, `trace`",
 		result: "The rules compare a few CIDR blocks directly, and omit the sets that a workload does not need. No verdict changes.",
 	},

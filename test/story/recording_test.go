@@ -53,9 +53,9 @@ func record(s story, steps source, with programs, folder fstest.MapFS) *recordin
 }
 
 // isComparable reports whether two releases have to agree on a step. What traffic in flight teaches depends on timing, and
-// the prompts of a terminal are for people.
+// the prompts of a terminal are for people. The step lose follows an alert that releases before v0.9.0 lack.
 func isComparable(step string) bool {
-	return step != "keep-calling" && !strings.HasPrefix(step, "attend ")
+	return step != "keep-calling" && !strings.HasPrefix(step, "attend ") && !strings.HasPrefix(step, "lose ")
 }
 
 // outcomeOf returns what has happened since the player had some number of turns and of commands.
