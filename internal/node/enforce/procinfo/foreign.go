@@ -1,10 +1,13 @@
 package procinfo
 
 import (
+	"cmp"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"net/netip"
 	"os"
+	"slices"
 	"sync"
 	"time"
 
@@ -49,8 +52,8 @@ type ForeignCall struct {
 	Process *flow.Process
 }
 
-// OpenCalls returns the calls in each of some network namespaces, each server and port once. It takes the namespaces in
-// random order, so that it does not always omit the same ones when the CPU budget is used up.
+// OpenCalls returns the calls in each of some network namespaces, once for each process, server and port. It takes the
+// namespaces in random order, so that it does not always omit the same ones when the CPU budget is used up.
 func (f *Foreign) OpenCalls(namespaces []string) [][]ForeignCall {
 	out := make([][]ForeignCall, len(namespaces))
 	list := sync.OnceFunc(func() { f.list(true) })
@@ -159,15 +162,34 @@ func callsOf(netns string, suspects []suspect, end time.Duration) (out []Foreign
 	if len(owners) == 0 {
 		return nil
 	}
-	listed := map[netip.AddrPort]bool{}
+	type socket struct {
+		OpenConnection
+		uid uint32
+	}
+	calls := map[suspect]map[netip.AddrPort]socket{}
+	starts := map[suspect]time.Duration{}
 	_ = eachOpen(netns, func(c OpenConnection, a sockdiag.Activity) { // an incomplete list errs towards no finding
 		s, isForeign := owners[socketLink(a.Inode)]
-		server := netip.AddrPortFrom(c.Server, c.Port)
-		isCall := isForeign && c.Direction == policy.Egress
-		if isCall && !listed[server] && len(out) < maxForeignCalls {
-			listed[server] = true
-			out = append(out, ForeignCall{c, s.describe(a.UID)})
+		if !isForeign || c.Direction != policy.Egress || len(calls[s]) == maxForeignCalls {
+			return
 		}
+		if calls[s] == nil {
+			calls[s] = map[netip.AddrPort]socket{}
+			starts[s], _ = startOf(s.pid)
+		}
+		calls[s][netip.AddrPortFrom(c.Server, c.Port)] = socket{c, a.UID}
 	})
+
+	// The newest processes come first, so that those which were reported earlier do not use up the limit.
+	newestFirst := func(a, b suspect) int { return cmp.Or(cmp.Compare(starts[b], starts[a]), cmp.Compare(b.pid, a.pid)) }
+	for _, s := range slices.SortedFunc(maps.Keys(calls), newestFirst) {
+		for _, server := range slices.SortedFunc(maps.Keys(calls[s]), netip.AddrPort.Compare) {
+			if len(out) == maxForeignCalls {
+				return out
+			}
+			c := calls[s][server]
+			out = append(out, ForeignCall{c.OpenConnection, s.describe(c.uid)})
+		}
+	}
 	return out
 }

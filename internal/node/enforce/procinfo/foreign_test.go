@@ -121,6 +121,18 @@ func TestForeignCallBesideOwn(t *testing.T) {
 	}
 }
 
+func TestForeignCallHidesNoOther(t *testing.T) {
+	roottest.Need(t)
+	p := newPod(t)
+	p.run("sleep", 0)
+	first, _ := p.drop(2)
+	second, _ := p.drop(2)
+	got := new(Foreign).OpenCalls([]string{p.path})[0]
+	if len(got) != 2 || got[0].Process.PID != second || got[1].Process.PID != first {
+		t.Errorf("got %+v, want one call of process %d, then one of %d", got, second, first)
+	}
+}
+
 func TestBudgetEndsSearches(t *testing.T) {
 	var b budget
 	searches := 0
