@@ -124,6 +124,8 @@ type Alert struct {
 	closedPort bool // the server is a workload that does not listen on the port
 
 	evidence float64 // evidence that the client is scanning, as a log-likelihood ratio; see [ScanTest]
+
+	processStarted time.Time // see [Case.ProcessStarted]
 }
 
 // Details has the events that an alert aggregates, and its state.

@@ -45,6 +45,8 @@ type Case struct {
 
 	ClientQuarantined bool // a quarantine denies the client's egress: its own, or that of the server
 	ServerQuarantined bool // a quarantine denies this client at the server
+
+	ProcessStarted time.Time // when Process started, if it was not in the image and still runs
 }
 
 // Judge decides which cases raise an alert. It is safe for concurrent use.

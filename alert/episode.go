@@ -34,7 +34,7 @@ func (f *Folder) episodeLocked(a *Alert, now time.Time) string {
 	e := edgeOf(a)
 	var latest *Alert
 	for _, o := range f.connectionAlertsLocked(actor(a)) {
-		if slices.ContainsFunc(o.Details.Edges, e.continues) && !o.isOtherProgram(e) {
+		if slices.ContainsFunc(o.Details.Edges, e.continues) && !o.isOtherProgram(a) {
 			return o.Details.Episode
 		}
 		if latest == nil || o.lastGrowth().After(latest.lastGrowth()) {
@@ -48,7 +48,7 @@ func (f *Folder) episodeLocked(a *Alert, now time.Time) string {
 	case growing || latest != nil && latest.Details.Muted.After(now):
 		return latest.Details.Episode
 	case e.OnlyProgram():
-		return e.subject(serverName(e)) + " " + hashOf(e.Process.Command, idLength)
+		return e.subject(serverName(e)) + " " + a.processName()
 	case e.Clients != "":
 		return e.subject(serverName(e)) + " " + clientSubject(e.Clients.List()[0])
 	}

@@ -23,6 +23,7 @@ func foreignCall(c *Case) Alert {
 	a.Severity = High
 	a.Reason = fmt.Sprintf("%s called %s and was let through", a.Client.name(), a.target(k))
 	a.Advice = programAdvice
+	a.processStarted = c.ProcessStarted
 	if c.Held {
 		a.Reason += "; the call is held back while learning"
 		a.Advice = "allow or deny the held calls: " + a.Suggest(command.Review(a.Client.service()), advice.Inspect)
@@ -51,14 +52,28 @@ func onlyPrograms(edges []Edge) bool {
 	return len(edges) > 0 && !slices.ContainsFunc(edges, func(e Edge) bool { return !e.OnlyProgram() })
 }
 
-// isOtherProgram reports whether e is about a program that an acknowledged alert has not shown for that call.
-func (a *Alert) isOtherProgram(e Edge) bool {
+// isOtherProgram reports whether an event is about a process that the acknowledgement of an alert does not cover. That
+// covers the program which the alert has shown for the call, in the processes that its workloads were running by then.
+func (a *Alert) isOtherProgram(event *Alert) bool {
+	e, d := edgeOf(event), a.Details
 	if !e.OnlyProgram() || !a.acknowledged() {
 		return false
 	}
-	return !slices.ContainsFunc(a.Details.Edges, func(o Edge) bool {
-		return e.same(o) && isForeign(o.Process) && o.Process.Command == e.Process.Command
+	listsAll := len(d.Workloads) > 0 && len(d.Workloads) < maxWorkloads
+	if listsAll && !slices.Contains(d.Workloads, event.Client.Workload) {
+		return true
+	}
+	wasRunning := !event.processStarted.IsZero() && !event.processStarted.After(d.Acked)
+	return !slices.ContainsFunc(d.Edges, func(o Edge) bool {
+		isShown := e.same(o) && isForeign(o.Process) && o.Process.Command == e.Process.Command
+		return isShown && (wasRunning || o.Process.PID == e.Process.PID)
 	})
+}
+
+// processName distinguishes the client process of an event from the others of its service.
+func (a *Alert) processName() string {
+	p := a.Client.Process
+	return hashOf(fmt.Sprintln(a.Client.Workload, p.Command, p.PID), idLength)
 }
 
 // withProgram returns an event with the severity and the subject that its program calls for.

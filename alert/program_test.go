@@ -100,3 +100,39 @@ func TestDroppedProgramThatItsServerDenies(t *testing.T) {
 		t.Errorf("got %+v, want a denial with the program", a)
 	}
 }
+
+func TestAcknowledgementCoversOnlyRunningProcesses(t *testing.T) {
+	d := newDenials()
+	began := d.now
+	for _, step := range []struct {
+		name, workload string
+		pid            int
+		isOld          bool
+		want           int
+	}{
+		{"the first process", "web-1", 10, true, 1},
+		{"the same process", "web-1", 10, true, 0},
+		{"a worker that ran beside it", "web-1", 11, true, 0},
+		{"a new start", "web-1", 12, false, 1},
+		{"a further start", "web-1", 13, false, 1},
+		{"another container", "web-2", 10, true, 1},
+		{"the first process again", "web-1", 10, true, 0},
+	} {
+		c := allowedCall(t, d.now, "/tmp/x", 5432)
+		c.Client.Workload.Name, c.Process.PID, c.ProcessStarted = step.workload, step.pid, d.now
+		if step.isOld {
+			c.ProcessStarted = began
+		}
+		d.Add(*new(Judge).Judge(c), policy.Egress)
+		d.now = d.now.Add(time.Minute)
+		d.Due()
+		open := slices.DeleteFunc(d.List(), func(a Alert) bool { return !a.Details.Acked.IsZero() })
+		if len(open) != step.want {
+			t.Fatalf("%s: got %+v, want %d open alerts", step.name, open, step.want)
+		}
+		for _, a := range open {
+			d.Ack(a.ID)
+		}
+		d.now = d.now.Add(time.Minute)
+	}
+}

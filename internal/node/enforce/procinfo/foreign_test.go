@@ -133,6 +133,20 @@ func TestForeignCallHidesNoOther(t *testing.T) {
 	}
 }
 
+func TestStarted(t *testing.T) {
+	before := time.Now()
+	cmd := exec.Command("true")
+	if err := cmd.Start(); err != nil {
+		t.Fatal(err)
+	}
+	if got := Started(cmd.Process.Pid); got.Before(before.Add(-tick)) || time.Until(got) > tick {
+		t.Errorf("got %v, want a time between %v and now", got, before)
+	}
+	if err := cmd.Wait(); err != nil || !Started(cmd.Process.Pid).IsZero() {
+		t.Errorf("got a start after the process ended with %v", err)
+	}
+}
+
 func TestBudgetEndsSearches(t *testing.T) {
 	var b budget
 	searches := 0

@@ -124,12 +124,24 @@ func containerStart(pid int, pids []int, end time.Duration) (started time.Time, 
 			oldest = start
 		}
 	}
+	return afterBoot(oldest + tick)
+}
 
+// Started returns when a process started, rounded up. It is zero if the process has ended.
+func Started(pid int) (started time.Time) {
+	if start, runs := startOf(pid); runs {
+		started, _ = afterBoot(start + tick)
+	}
+	return started
+}
+
+// afterBoot converts a result of startOf.
+func afterBoot(start time.Duration) (started time.Time, found bool) {
 	var uptime unix.Timespec
 	if unix.ClockGettime(unix.CLOCK_BOOTTIME, &uptime) != nil {
 		return started, false
 	}
-	return time.Now().Add(oldest + tick - time.Duration(uptime.Nano())), true
+	return time.Now().Add(start - time.Duration(uptime.Nano())), true
 }
 
 // networkOf names the network namespace of a process, or returns "" if it has ended.

@@ -8,6 +8,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/directory"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/procinfo"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -96,6 +97,9 @@ func (ob *Observer) caseOf(e *Event, findings Findings) alert.Case {
 	c.NewHost = findings.NewHost
 	c.NodeCall = findings.NodeCall
 	c.Held = ob.holdsForProgram(e)
+	if isForeign(e.Process) {
+		c.ProcessStarted = procinfo.Started(e.Process.PID)
+	}
 	c.Answer = e.reply == lateReply || e.reply == strayReply
 	c.Elsewhere = e.reply == strayReply
 	if e.Kind == flow.Spoof {
