@@ -9,6 +9,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/alert"
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/change"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/advice"
 )
 
@@ -37,11 +38,12 @@ func (a *app) addEffects(ctx context.Context, al *ShownAlert) {
 // otherBreaks returns the observed calls that denying some subjects of an alert would stop besides its own. For example, a
 // rule for an address also stops the names that lead to it.
 func (a *app) otherBreaks(ctx context.Context, al *alert.Alert, subjects []string) []api.PreviewRow {
-	patch, err := a.Patch(ctx, api.PatchRequest{Deny: true, Alert: ownID(al), Subjects: subjects})
+	intent := api.PatchRequest{Deny: true, Alert: ownID(al), Subjects: subjects}
+	patch, err := a.Patch(ctx, intent)
 	if err != nil || len(patch.Edits) == 0 { // no policy can deny it, or one does already
 		return nil
 	}
-	p, err := a.RawClient().Preview(ctx, api.ApplyRequest{Edits: patch.Edits})
+	p, err := a.RawClient().Preview(ctx, change.PreviewOf(&intent, &patch))
 	if err != nil {
 		a.Warn("it is unknown what else denying the alert %s would break: %v", al.ID, err)
 		return nil

@@ -69,6 +69,9 @@ func (b *Cluster) preview(ctx context.Context, r api.ApplyRequest) (api.Preview,
 		r.Kubernetes = false
 		return b.daemon.Preview(ctx, r)
 	}
+	if r.Decisions != nil && r.Decisions.Alert != nil {
+		p.decisions = &api.Decisions{Alert: r.Decisions.Alert}
+	}
 	preview, err := b.previewPlan(ctx, p)
 	if preview.Order != nil && !p.only {
 		preview.Risks = append(preview.Risks, preview.Order.Gaps...)

@@ -25,6 +25,7 @@ type plan struct {
 	warnings  []string
 	undo      *reversal       // nil for other requests
 	order     *api.WriteOrder // see [Cluster.planOrder]
+	decisions *api.Decisions  // for a preview: the one about an alert, which may end a quarantine
 }
 
 // plan translates a request. It returns nil for a request that the daemons handle themselves: the emergency switch,
@@ -247,6 +248,8 @@ func (p *plan) request() (api.ApplyRequest, error) {
 	}
 	if len(r.Names) > 0 && len(r.Files)+len(r.ModeLabels)+len(r.Services) == 0 {
 		r.Do = api.DoDelete
+	} else {
+		r.Decisions = p.decisions
 	}
 	return r, err
 }

@@ -43,7 +43,7 @@ func (a *app) decide(cmd *cobra.Command, d *decision) error {
 	}
 	o := Decided{Patch: p, DryRun: d.DryRun}
 	if d.intent.Deny && len(p.Edits) > 0 {
-		a.findBreaks(cmd.Context(), &o)
+		a.findBreaks(cmd.Context(), &d.intent, &o)
 	}
 	live, err := a.LiveDecisions(cmd.Context(), d.out, d.intent, p.Edits)
 	if err != nil {
@@ -81,8 +81,8 @@ func (a *app) decide(cmd *cobra.Command, d *decision) error {
 }
 
 // findBreaks adds the observed calls that a patch denies. A failure is only noted, because a denial may be urgent.
-func (a *app) findBreaks(ctx context.Context, o *Decided) {
-	p, err := a.Client().Preview(ctx, api.ApplyRequest{Edits: o.Edits})
+func (a *app) findBreaks(ctx context.Context, intent *api.PatchRequest, o *Decided) {
+	p, err := a.Client().Preview(ctx, change.PreviewOf(intent, &o.Patch))
 	switch {
 	case api.HasCode(err, api.Conflict):
 		p.Incomplete = []string{"the edits cannot be previewed on the active policies"}

@@ -64,10 +64,7 @@ func TestTerminalIsAskedBeforeAnAlertEndsItsQuarantine(t *testing.T) {
 		s.awaitAlerts()
 		list := s.Alerts.List.List()
 		id := list[len(list)-1].ID
-		orders, err := state.QuarantineOrdersOf(api.QuarantineRequest{Services: []string{"shop/api"}, Alert: id}, s.now())
-		s.check(err)
-		_, err = s.Desired.OrderQuarantines(t.Context(), orders, nil)
-		s.check(err)
+		s.quarantine(t, "shop/api", id)
 
 		args := strings.Fields(strings.Replace(line, "ID", id, 1))
 		for _, answer := range []string{"n", "y"} {
@@ -77,5 +74,29 @@ func TestTerminalIsAskedBeforeAnAlertEndsItsQuarantine(t *testing.T) {
 				t.Errorf("%s, answer %s: got %v, in quarantine: %t\n%s", line, answer, err, isCutOff, out)
 			}
 		}
+	}
+}
+
+func (s *scene) quarantine(t *testing.T, service, alertID string) {
+	orders, err := state.QuarantineOrdersOf(api.QuarantineRequest{Services: []string{service}, Alert: alertID}, s.now())
+	s.check(err)
+	_, err = s.Desired.OrderQuarantines(t.Context(), orders, nil)
+	s.check(err)
+}
+
+func TestDenialThatEndsAQuarantineNamesWhatItBreaks(t *testing.T) {
+	s := newPublicShop(t, "nobody")
+	s.Alerts.Send(alert.Alert{
+		Kind: alert.NewEdge, Severity: alert.High, Verdict: policy.Allow, Protocol: identity.TCP, Port: 5432,
+		Client: alert.Party{Service: "shop/api"}, Server: alert.Party{Service: "shop/db"}, First: s.now(), Last: s.now(),
+	})
+	s.awaitAlerts()
+	list := s.Alerts.List.List()
+	id := list[len(list)-1].ID
+	s.quarantine(t, "shop/api", id)
+
+	out, err := s.execute("", []string{"deny", id, "--yes"})
+	if err != nil || !strings.Contains(out, "breaks  shop/api → shop/db TCP/5432") || s.Desired.Snapshot().HasQuarantines() {
+		t.Errorf("got %v, want a release and the broken call\n%s", err, out)
 	}
 }

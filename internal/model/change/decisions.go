@@ -26,6 +26,15 @@ func DecisionsOf(intent *api.PatchRequest, p *api.Patch) *api.Decisions {
 	return d
 }
 
+// PreviewOf returns the request that previews a patch. It has the decision about the alert only if that ends a quarantine.
+func PreviewOf(intent *api.PatchRequest, p *api.Patch) api.ApplyRequest {
+	r := api.ApplyRequest{Edits: p.Edits}
+	if len(p.Releases) > 0 {
+		r.Decisions = &api.Decisions{Alert: DecisionsOf(intent, p).Alert}
+	}
+	return r
+}
+
 // Decides reports whether a request decides edges. It is then a change even if no policy or mode differs.
 func Decides(r *api.ApplyRequest) bool {
 	return r.Decides || (r.Decisions != nil && len(r.Decisions.Accept)+len(r.Decisions.Refuse) > 0)

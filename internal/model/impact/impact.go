@@ -43,6 +43,9 @@ type Evidence struct {
 	// if it has ever passed.
 	PoliciesUnknown bool
 
+	// EndsQuarantine means that the change also ends a quarantine. No quarantine then hides a call that it breaks.
+	EndsQuarantine bool
+
 	// HidesNodes omits the risks that name nodes, for a reader who may not be allowed to see those.
 	HidesNodes bool
 
@@ -85,6 +88,9 @@ func WithReport(p *change.Plan, ev *Evidence, namespace string) (api.Preview, si
 	actual := *base // unlike the token, the preview includes the quarantines
 	if ev.Quarantines != nil {
 		actual.Quarantines = ev.Quarantines
+	}
+	if ev.EndsQuarantine {
+		actual.Quarantines, actual.Ordered = nil, nil
 	}
 	if actual.HasQuarantines() || len(actual.Unidentified) > 0 {
 		out, frames = c.compare(&actual)

@@ -45,3 +45,9 @@ func (q *Service) finishPatch(b *patch.Builder, r *api.PatchRequest, expected []
 	}
 	return p, err
 }
+
+// endsQuarantine reports whether some decisions, which may be nil, acknowledge an alert that has a quarantine.
+func (q *Service) endsQuarantine(d *api.Decisions) bool {
+	acknowledges := d != nil && d.Alert != nil && d.Alert.Ack
+	return acknowledges && len(q.Alerting.Releases(*d.Alert)) > 0
+}

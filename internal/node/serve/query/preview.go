@@ -26,7 +26,9 @@ func (q *Service) Preview(ctx context.Context, r api.ApplyRequest) (api.Preview,
 	if err != nil {
 		return api.Preview{}, err
 	}
-	out := q.previewPlan(ctx, p)
+	ev := q.Evidence(q.surveyFor(ctx, p))
+	ev.EndsQuarantine = q.endsQuarantine(r.Decisions)
+	out := impact.Of(&p.Plan, ev, api.NamespaceOf(ctx))
 	impact.Mark(&out, r, q.Index.View())
 	out.Reversal = p.Reversal
 	out.Effect = impact.Permissions(&p.Plan, q.Index.View())
