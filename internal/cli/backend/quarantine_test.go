@@ -91,4 +91,10 @@ func TestQuarantineNamesTheClientsThatItCutsOff(t *testing.T) {
 	if want := []string{"shop/api", "shop/web"}; err != nil || !slices.Equal(got.Clients, want) {
 		t.Errorf("got the clients %q and error %v, want %q", got.Clients, err, want)
 	}
+
+	c.node.Kubernetes.CatchUp(t.Context())
+	again, err := c.client.Quarantine(t.Context(), api.QuarantineRequest{Services: []string{"shop/db"}})
+	if err != nil || !slices.Equal(again.Clients, got.Clients) {
+		t.Errorf("repeated: got the clients %q and error %v, want %q", again.Clients, err, got.Clients)
+	}
 }

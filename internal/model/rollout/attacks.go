@@ -69,9 +69,12 @@ func isCall(a *alert.Alert, x alert.Edge, e api.Edge) bool {
 	return sameClient && sameServer && x.Protocol.String() == e.Protocol && x.Port == e.Port
 }
 
-// belongsToAttack reports whether a call is part of an attack, or comes from a program that was not in the image.
+// belongsToAttack reports whether a call is part of an attack, or comes from a program that was not in the image, or
+// from a service in quarantine.
 func (f *Facts) belongsToAttack(e api.Edge) bool {
-	return e.Process != nil && e.Process.NotInImage != "" || f.attackOf(e) != ""
+	isForeign := e.Process != nil && e.Process.NotInImage != ""
+	isQuarantined := slices.ContainsFunc(f.Graph.Nodes, func(n api.GraphNode) bool { return n.Quarantined > 0 && n.Name == e.Client })
+	return isForeign || isQuarantined && !f.isCutOff(e) || f.attackOf(e) != ""
 }
 
 // allowOrDeny returns the commands that decide a call. For an attack, the one that allows it does not come first.

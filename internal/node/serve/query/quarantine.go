@@ -243,8 +243,9 @@ func (q *Service) previewQuarantine(view *identity.View, orders []state.Quaranti
 			}
 		}
 	}
+	free := s.WithoutQuarantines() // a repeated request names the same clients
 	calls := slices.DeleteFunc(q.Observer.AllEdges().Edges(), func(e flow.Edge) bool {
-		return e.Server.Kind != identity.Pod || !services[e.Server.Service] || e.Client.Kind == identity.Node || e.Passed() == 0 || isBlocked(s, &e)
+		return e.Server.Kind != identity.Pod || !services[e.Server.Service] || e.Client.Kind == identity.Node || e.Passed() == 0 || isBlocked(free, &e)
 	})
 	for _, e := range calls {
 		out.Clients = append(out.Clients, e.Client.String())
