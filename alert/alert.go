@@ -77,7 +77,7 @@ type Party struct {
 	DisplayName string `json:"displayName,omitempty"` // "project/name" or the name of a container, if text for people uses that instead of service
 	RunOf       string `json:"runOf,omitempty"`       // the job of which the client may be a single run, by its name
 
-	Process *flow.Process `json:"process,omitempty"` // first client process that opened a connection: command without arguments, pid, user, image and notInImage
+	Process *flow.Process `json:"process,omitempty"` // first client process that opened a connection: command without arguments, pid, user, image, notInImage, and sidecar for a container that shares the network of the workload
 }
 
 // Alert reports suspicious events of one client. It is delivered as one line of JSON.

@@ -125,6 +125,7 @@ type Process struct {
 	Image   string `json:"image,omitempty"`
 
 	Container string `json:"container,omitempty"` // its name, if it is in the node's network
+	Sidecar   string `json:"sidecar,omitempty"`   // name of its container, if that shares the network of another
 
 	NotInImage string `json:"notInImage,omitempty"` // why the program is not the image's: written, deleted or memory
 }

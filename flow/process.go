@@ -16,6 +16,7 @@ type Process struct {
 	Image   string `json:"image,omitempty"`   // image of the container
 
 	Container string `json:"container,omitempty"` // name of the container or pod, if it is in the node's network
+	Sidecar   string `json:"sidecar,omitempty"`   // name of its container, if that shares the network of another
 
 	NotInImage string `json:"notInImage,omitempty"` // why the program is not the image's: written, deleted or memory
 }
@@ -36,6 +37,9 @@ func (p Process) String() string {
 	}
 	if p.Container != "" {
 		parts = append(parts, "host-network container "+p.Container)
+	}
+	if p.Sidecar != "" {
+		parts = append(parts, "in container "+p.Sidecar)
 	}
 	if p.Image != "" {
 		parts = append(parts, "image "+p.Image)

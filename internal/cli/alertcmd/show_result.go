@@ -170,7 +170,7 @@ func processesOf(al *alert.Alert) (out []Process) {
 		}
 		described := Process{Summary: p.Command, Details: p.String()}
 		switch {
-		case p.NotInImage != "" || p.Container != "": // an investigation needs all of it
+		case p.NotInImage != "" || p.Container != "" || p.Sidecar != "": // an investigation needs all of it
 			described = Process{Summary: p.String()}
 		case p.Command != "" && p.User != "":
 			described.Summary += ", running as " + p.User

@@ -192,6 +192,26 @@ func containerOf(pid int) runtimes.Description {
 	return runtimes.Description{}
 }
 
+// NameSidecar adds its container to a process, unless that is the workload with the given ID, or belongs to a pod. It
+// returns p, which may be nil.
+func NameSidecar(p *flow.Process, workload string) *flow.Process {
+	if p != nil && p.PID != 0 {
+		p.Sidecar = sidecarName(containerIDOf(p.PID), workload, runtimes.Describe)
+	}
+	return p
+}
+
+func sidecarName(container, workload string, describe func(id string) runtimes.Description) string {
+	if container == "" || container == workload {
+		return ""
+	}
+	name := describe(container).Name
+	if isPod := strings.Contains(name, "/"); isPod {
+		return ""
+	}
+	return ShortText(name)
+}
+
 // containerIDOf returns the ID of the container of a process, or "".
 func containerIDOf(pid int) string {
 	groups, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cgroup", pid))

@@ -104,7 +104,7 @@ func (ob *Observer) reportOpenCall(id string, open procinfo.ForeignCall) {
 	if call.Workload == nil || !call.isEvidence() {
 		return
 	}
-	e := Event{call, ob.decide(&call), Lesson{Kind: flow.NewConnection, Process: open.Process}}
+	e := Event{call, ob.decide(&call), Lesson{Kind: flow.NewConnection, Process: procinfo.NameSidecar(open.Process, id)}}
 	e.Sighting, _ = ob.addToGraph(&call, &e.Ruling)
 	if _, known := ob.Graph.Edge(e.Sighting.Key); open.Guessed && !known {
 		return // the program may be a server that has closed its listener

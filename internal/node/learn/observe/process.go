@@ -6,6 +6,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/procinfo"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/routine"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/program"
 	"github.com/bulkhead-firewall/bulkhead/policy"
@@ -32,7 +33,7 @@ func (ob *Observer) findProcess(c *Call, l *Lesson) *flow.Process {
 
 	var process *flow.Process
 	if w := ob.dataplane.OfPeer(c.Client); w != nil && r.ClientPort != 0 {
-		process = ob.processes.Of(w.Record().NetNS, dialled(c.view, r))
+		process = procinfo.NameSidecar(ob.processes.Of(w.Record().NetNS, dialled(c.view, r)), w.ID())
 		if isForeign(process) && ob.setup.AcceptsPrograms(l.Sighting.Key.Client.Service) {
 			process.NotInImage = ""
 		}
@@ -69,7 +70,7 @@ func (ob *Observer) findForeignCaller(c *Call, l *Lesson) *flow.Process {
 	if !atClient || c.Record.ClientPort == 0 || ob.setup.AcceptsPrograms(service) {
 		return nil
 	}
-	process := ob.foreign.Caller(c.reporter.Record().NetNS, &c.Record)
+	process := procinfo.NameSidecar(ob.foreign.Caller(c.reporter.Record().NetNS, &c.Record), c.reporter.ID())
 	if process != nil && ob.learns(service) {
 		ob.openedBy(l.Sighting, process)
 	}
@@ -83,7 +84,7 @@ func (ob *Observer) findRepeater(c *Call, l *Lesson) *flow.Process {
 	if w == nil || c.Record.Protocol != identity.TCP || ob.setup.AcceptsPrograms(l.Sighting.Key.Client.Service) {
 		return nil
 	}
-	return ob.repeaters.NotInImage(w.Record().NetNS, dialled(c.view, &c.Record))
+	return procinfo.NameSidecar(ob.repeaters.NotInImage(w.Record().NetNS, dialled(c.view, &c.Record)), w.ID())
 }
 
 // refusePrograms revokes the decision that a service may run programs that were not in its image.
