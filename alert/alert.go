@@ -77,7 +77,7 @@ type Party struct {
 	DisplayName string `json:"displayName,omitempty"` // "project/name" or the name of a container, if text for people uses that instead of service
 	RunOf       string `json:"runOf,omitempty"`       // the job of which the client may be a single run, by its name
 
-	Process *flow.Process `json:"process,omitempty"` // first client process that opened a connection: command without arguments, pid, user, image and notInImage
+	Process *flow.Process `json:"process,omitempty"` // first client process that opened a connection: command without arguments, pid, user, image, notInImage, and sidecar for a container that shares the network of the workload
 }
 
 // Alert reports suspicious events of one client. It is delivered as one line of JSON.
@@ -124,6 +124,8 @@ type Alert struct {
 	closedPort bool // the server is a workload that does not listen on the port
 
 	evidence float64 // evidence that the client is scanning, as a log-likelihood ratio; see [ScanTest]
+
+	processStarted time.Time // see [Case.ProcessStarted]
 }
 
 // Details has the events that an alert aggregates, and its state.

@@ -121,6 +121,32 @@ func TestForeignCallBesideOwn(t *testing.T) {
 	}
 }
 
+func TestForeignCallHidesNoOther(t *testing.T) {
+	roottest.Need(t)
+	p := newPod(t)
+	p.run("sleep", 0)
+	first, _ := p.drop(2)
+	second, _ := p.drop(2)
+	got := new(Foreign).OpenCalls([]string{p.path})[0]
+	if len(got) != 2 || got[0].Process.PID != second || got[1].Process.PID != first {
+		t.Errorf("got %+v, want one call of process %d, then one of %d", got, second, first)
+	}
+}
+
+func TestStarted(t *testing.T) {
+	before := time.Now()
+	cmd := exec.Command("true")
+	if err := cmd.Start(); err != nil {
+		t.Fatal(err)
+	}
+	if got := Started(cmd.Process.Pid); got.Before(before.Add(-tick)) || time.Until(got) > tick {
+		t.Errorf("got %v, want a time between %v and now", got, before)
+	}
+	if err := cmd.Wait(); err != nil || !Started(cmd.Process.Pid).IsZero() {
+		t.Errorf("got a start after the process ended with %v", err)
+	}
+}
+
 func TestBudgetEndsSearches(t *testing.T) {
 	var b budget
 	searches := 0
