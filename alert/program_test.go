@@ -71,7 +71,7 @@ func TestDroppedProgramOnAllowedCall(t *testing.T) {
 	for _, x := range a.Details.Advice {
 		purposes = append(purposes, x.Purpose)
 	}
-	if a.Severity != High || !slices.Equal(purposes, []advice.Purpose{advice.Record, advice.Quarantine}) {
+	if a.Severity != High || !slices.Equal(purposes, []advice.Purpose{advice.Quarantine, advice.Record}) {
 		t.Errorf("got a %s alert with the advice %v, want a high one that decides no call", a.Severity, a.Details.Advice)
 	}
 	if want := "shop/web makes 2 calls: let through; the program was not in the image"; a.Title != want {

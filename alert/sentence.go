@@ -47,8 +47,8 @@ func (a Alert) forDelivery() Alert {
 		a.Fix = "" // it is a rule for the address
 	}
 	a.Title = TitleOf(&a)
-	a.explainProgram()
 	a.adviseQuarantine()
+	a.explainProgram() // accepting a foreign program must not be the first advice
 	return a
 }
 
