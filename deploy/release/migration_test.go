@@ -96,6 +96,9 @@ func TestMigrationGuide(t *testing.T) {
 	for _, block := range regexp.MustCompile("(?s)```(sh|yaml)\n(.*?)```").FindAllStringSubmatch(string(page), -1) {
 		text := placeholders.Replace(block[2])
 		switch {
+		case block[1] == "yaml" && !strings.HasPrefix(text, "apiVersion:"):
+			w.write("bulkhead-values.yaml", text)
+			continue
 		case block[1] == "yaml":
 			w.write("allow-all.yaml", text)
 			w.run("kubectl apply --dry-run=server -f allow-all.yaml")
