@@ -28,7 +28,7 @@ SEED       ?=
 CHAINS     ?= bandwidth calico kata
 export KUBE_BIN ?= $(CURDIR)/.cache/kube/bin
 
-.PHONY: help quick build tools web docs screenshots test test-system test-programs test-platforms slow bench bench-policy bench-cluster bench-nodes bench-scale bench-kube e2e upgrade compare protect probe transitions history incident clickhouse docker compose limits race nomad resolvers engines kernels eval daytwo timelapse attack lint demo cover fuzz netpol soak stories rollback age release clean
+.PHONY: help quick build tools web docs site screenshots test test-system test-programs test-platforms slow bench bench-policy bench-cluster bench-nodes bench-scale bench-kube e2e upgrade compare protect probe transitions history incident clickhouse docker compose limits race nomad resolvers engines kernels eval daytwo timelapse attack lint demo cover fuzz netpol soak stories rollback age release clean
 
 # The targets for everyday work. `make help` lists them first, and all others as evaluations and upkeep.
 EVERYDAY := build quick test race test-system lint docs web demo release clean
@@ -59,6 +59,10 @@ docs: ## regenerate the generated parts of the manual
 	@scripts/need.sh build
 	@go test -count=1 -p 1 -run 'Reference$$|TestLimits$$' ./test/structure ./alert ./cmd/bulkhead ./cmd/bulkhead-cni ./cmd/bulkhead-lab \
 	  ./daemon ./firewall ./internal/node/platform/config ./policy/lint ./test/manual ./test/story -update
+
+site: ## build the manual as a site into .cache/site, and check its links; SITE_BASE=/PATH/, PROJECT=OWNER/NAME (Node)
+	@command -v npm >/dev/null || { echo "npm: not found; make site needs Node 20.19 or newer"; exit 1; }
+	cd docs/site && npm ci --silent && PROJECT='$(PROJECT)' SITE_BASE='$(SITE_BASE)' npm run --silent build
 
 screenshots: ## regenerate the pictures of `bulkhead ui` in docs/ from the demo's shop; FLAGS="-to DIR -width 1920 -height 1080" (root)
 	@scripts/need.sh test-system

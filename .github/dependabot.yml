@@ -26,6 +26,13 @@ updates:
       web:
         patterns: ["*"]
         update-types: [minor, patch]
+  - package-ecosystem: npm
+    directory: /docs/site
+    schedule: {interval: monthly}
+    groups:
+      site:
+        patterns: ["*"]
+        update-types: [minor, patch]
   - package-ecosystem: github-actions
     directory: /
     schedule: {interval: monthly}
