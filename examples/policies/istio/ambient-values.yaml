@@ -1,0 +1,2 @@
+config:
+  nodeSources: [istio-ambient]
