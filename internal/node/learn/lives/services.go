@@ -8,6 +8,36 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
 )
 
+// unreportedLocked returns the services that run on each member that does not answer, or have run there since its summary.
+func (l *Tracker) unreportedLocked(members map[string]bool, current map[string]key) map[string][]string {
+	if len(members) <= len(l.present)+1 {
+		return nil
+	}
+	services := map[string][]string{}
+	add := func(w *identity.Workload) {
+		_, isMember := members[w.Node]
+		_, answers := l.present[w.Node]
+		if isMember && !answers && !w.HostNetwork {
+			services[w.Node] = append(services[w.Node], w.Service.String())
+		}
+	}
+	for _, w := range l.env.Index.View().Workloads {
+		if w.IsRunning() {
+			add(w)
+		}
+	}
+
+	// A pod can come and go between two rounds, or before its node is missed.
+	ended, _ := l.env.Index.FormerOwners(l.now().Add(-reread))
+	for i := range ended {
+		w := &ended[i].Workload
+		if summary := l.lives[current[w.Node]].Summary; ended[i].From.After(summary.Until) {
+			add(w)
+		}
+	}
+	return services
+}
+
 // LastServices returns the services that ran on a node shortly before its last summary or after it, and the time of that
 // summary, which is zero if there is none. complete is false if no lives are kept, or if the node had too many services.
 func (l *Tracker) LastServices(node string) (services []identity.Service, until time.Time, complete bool) {

@@ -190,17 +190,8 @@ func (l *Tracker) witness(members map[string]bool) {
 		}
 	}
 
-	services := map[string][]string{}
-	if len(members) > len(l.present)+1 {
-		for _, w := range l.env.Index.View().Workloads {
-			_, isMember := members[w.Node]
-			if _, answers := l.present[w.Node]; isMember && !answers && !w.HostNetwork && w.IsRunning() {
-				services[w.Node] = append(services[w.Node], w.Service.String())
-			}
-		}
-	}
-
 	now, current := l.now(), l.currentLocked(members)
+	services := l.unreportedLocked(members, current)
 	for node := range members {
 		k, known := current[node]
 		if node == l.env.Config.Node || !known && len(services[node]) == 0 {

@@ -7,8 +7,12 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/identity"
 )
 
-// lastRunLag is how far [identity.Remembered.Last] can lag behind the start of a service's last run.
-const lastRunLag = time.Hour
+const (
+	// lastRunLag is how far [identity.Remembered.Last] can lag behind the start of a service's last run.
+	lastRunLag = time.Hour
+	// endedPodsFor is how long ended pods are looked up in the index. The history has them only once their node is missed.
+	endedPodsFor = time.Hour
+)
 
 // ServicesOn returns the services that may have run on each of some nodes since it stopped answering. It omits a node on
 // which that can be any service. Only the Kubernetes API tells what starts on a silent node, and only the history keeps
@@ -23,6 +27,7 @@ func (ob *Observer) ServicesOn(nodes []string) map[string]map[identity.Service]b
 
 	out := map[string]map[identity.Service]bool{}
 	stopped := view.Past(ob.now())
+	ended, _ := ob.index.FormerOwners(ob.now().Add(-endedPodsFor))
 	for _, node := range nodes {
 		_, listed := view.Nodes[node]
 		recorded, answered, complete := ob.hooks.LastServices(node)
@@ -33,7 +38,12 @@ func (ob *Observer) ServicesOn(nodes []string) map[string]map[identity.Service]b
 		for _, s := range slices.Concat(recorded, ob.hooks.Announced(node)) {
 			services[s] = true
 		}
-		for _, w := range stopped { // a short run leaves no record of its node
+		for i := range ended {
+			if w := &ended[i].Workload; w.Node == node && ended[i].Until.After(answered) {
+				services[w.Service] = true
+			}
+		}
+		for _, w := range stopped { // a run that ends before its address is reported leaves no record of its node
 			if r := view.Remembered(w.Service); r != nil && r.Last.Add(lastRunLag).After(answered) {
 				services[w.Service] = true
 			}

@@ -159,6 +159,11 @@ func TestLastServices(t *testing.T) {
 		Service: identity.Service{Namespace: "shop", Name: "late"}})
 	c.at(11)
 	index.Withdraw("late", identity.SourceGossip)
+
+	// Another one does so between two rounds.
+	index.Upsert(identity.Workload{ID: "brief", Namespace: "shop", Name: "brief", Node: "a", Source: identity.SourceGossip,
+		Service: identity.Service{Namespace: "shop", Name: "brief"}, Addrs: []netip.Addr{netip.MustParseAddr("203.0.113.9")}})
+	index.Withdraw("brief", identity.SourceGossip)
 	c.at(12).start("c", t.TempDir())
 
 	c.at(15)
@@ -168,8 +173,8 @@ func TestLastServices(t *testing.T) {
 		}
 		n.Query.Config.Cluster = &config.Cluster{}
 		services, until, complete := n.Lives.LastServices("a")
-		if got := fmt.Sprint(services); got != "[shop/db shop/late]" || !until.Equal(minute(10)) || !complete {
-			t.Errorf("on %s: got %s as of %v, complete: %t; want db and late as of minute 10", name, got, until, complete)
+		if got := fmt.Sprint(services); got != "[shop/brief shop/db shop/late]" || !until.Equal(minute(10)) || !complete {
+			t.Errorf("on %s: got %s as of %v, complete: %t; want brief, db and late as of minute 10", name, got, until, complete)
 		}
 	}
 }

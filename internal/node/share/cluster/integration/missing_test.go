@@ -14,9 +14,11 @@ import (
 )
 
 // place adds a pod of shop to the API server.
-func (p *pool) place(app string, on *machine) {
-	p.put(live.Pods, fmt.Sprintf(`{"metadata": {"name": %q, "namespace": "shop", "labels": {"app": %[1]q}}, "spec": {"nodeName": %q},
-		"status": {"phase": "Running", "podIP": "203.0.113.%d"}}`, app, on.name, len(p.objects)))
+func (p *pool) place(app string, on *machine) { p.placeReplica(app, app, on) }
+
+func (p *pool) placeReplica(name, app string, on *machine) {
+	p.put(live.Pods, fmt.Sprintf(`{"metadata": {"name": %q, "namespace": "shop", "labels": {"app": %q}}, "spec": {"nodeName": %q},
+		"status": {"phase": "Running", "podIP": "203.0.113.%d"}}`, name, app, on.name, len(p.objects)))
 }
 
 func enforcing(services ...string) api.ApplyRequest {
@@ -99,6 +101,22 @@ func TestMissingNodeConcernsItsServices(t *testing.T) {
 
 		p.stable[0].Index.SetPartial(true)
 		p.expectIncomplete(enforcing("shop/db"), "")
+	})
+}
+
+// Only the silent node has seen the calls of a replica that ran there for a moment.
+func TestMissingNodeConcernsShortLivedReplicas(t *testing.T) {
+	simulate(t, func(p *pool) {
+		worker := p.join(p.next())
+		p.place("db", p.stable[1])
+		p.fail(worker)
+		p.expectIncomplete(enforcing("shop/db"))
+
+		p.placeReplica("db-2", "db", worker)
+		p.delete(live.Pods, "shop", "db-2")
+		p.expectIncomplete(enforcing("shop/db"), "shop/db")
+		time.Sleep(10 * time.Minute)
+		p.expectIncomplete(enforcing("shop/db"), "shop/db")
 	})
 }
 
