@@ -5,6 +5,7 @@ import (
 	"net/url"
 	"slices"
 	"strings"
+	"time"
 
 	appsv1 "k8s.io/api/apps/v1"
 	"k8s.io/apimachinery/pkg/util/intstr"
@@ -44,7 +45,8 @@ func (r *run) noteNewStarts(ctx context.Context) {
 	if len(r.Report.Restarts) == 0 || r.env.Kube == nil {
 		return
 	}
-	now, _ := r.client.Learning(ctx) // on an error, the advice rests on the earlier facts
+	ctx = api.WithReportsSince(ctx, time.Now()) // the command's survey is older than such a start
+	now, _ := r.client.Learning(ctx)            // on an error, the advice rests on the earlier facts
 	for i, x := range r.Report.Restarts {
 		hasStarted := func(s api.ServiceLearning) bool { return s.Service == x.Service && s.StartSeen }
 		if !r.Facts.Learning[x.Service].StartSeen && slices.ContainsFunc(now.Services, hasStarted) {
