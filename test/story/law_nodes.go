@@ -37,12 +37,23 @@ func statedGaps(c *command) (reasons []string) {
 	return reasons
 }
 
+// newServiceDelay is the longest time until a daemon reports a new service that runs unrestricted beside enforced ones.
+const newServiceDelay = 25 * time.Second
+
+// expectNewServiceAlert notes that the service which has just started may raise that alert.
+func (p *player) expectNewServiceAlert() {
+	if slices.Contains(slices.Collect(maps.Values(p.now.modes)), "enforce") {
+		p.alertsDue = time.Now().Add(newServiceDelay)
+	}
+}
+
 // acrossReplacement changes the nodes, and checks law 13. It is not checked in every turn, because it needs commands
 // that run before.
 func (p *player) acrossReplacement(verb, node string, happen func(t *turn)) {
 	if p.keepsCalling {
 		p.repeatCalls() // what those calls teach is no effect of the replacement
 	}
+	time.Sleep(time.Until(p.alertsDue)) // nor is an alert about an earlier step
 	addsSecond := len(p.hosts) == 1
 	before := p.decisions(addsSecond)
 	p.lastTurn = time.Now() // the numbers that it has listed are handed over like an observation

@@ -68,7 +68,8 @@ type player struct {
 	past     []*pastTurn
 	lastNews time.Time // of the last turn that a team only sees after a delay
 
-	lastTurn time.Time // its end
+	lastTurn  time.Time // its end
+	alertsDue time.Time // see [player.expectNewServiceAlert]
 
 	keepsCalling   bool     // see [player.change]
 	draining       *service // it has no listeners during a change
