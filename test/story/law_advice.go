@@ -66,6 +66,9 @@ func (k *checker) adviceIsTrue(t *turn, a advice) {
 	k.applied = true
 	k.counts[purposeCounter(a.Purpose)]++
 	f := following{k, t, a}
+	if c := t.command; c != nil && k.team { // these are the words of the API server
+		f.want("is-forbidden", !strings.Contains(c.stderr, " is forbidden: User "), "got %s", c.outcome())
+	}
 
 	switch a.Purpose {
 	case "inspect", "record", "repair":

@@ -77,12 +77,15 @@ func (a *app) exposureResult(ctx context.Context, x api.Exposure, isNamed bool) 
 		}
 	}
 
-	if len(r.Stopped) > 0 {
+	if len(r.Stopped) > 0 && !a.isTeam() {
 		forget := command.ForgetFlows(a.Platform().Name(r.Stopped[0]))
 		r.NextSteps = append(r.NextSteps, a.nextStep(stepForget, forget, advice.Record, r.Stopped[:1]))
 	}
 	return r
 }
+
+// isTeam reports whether the user cannot reach the daemons, and so must not be advised a command that needs them.
+func (a *app) isTeam() bool { return a.Backend != nil && a.Backend.IsTeam() }
 
 func (a *app) nextStep(step string, c command.Command, purpose advice.Purpose, services []string) nextStep {
 	return nextStep{step, []advice.Advice{{Command: a.Platform().Invoked(c.String()), Purpose: purpose, Services: services}}}
@@ -108,11 +111,10 @@ func (a *app) protectSteps(list []api.ServiceExposure, isNamed bool) (steps []ne
 		add(stepNarrow, protect)
 		return steps
 	}
-	isTeam := a.Backend != nil && a.Backend.IsTeam() // the next two steps need the daemons
-	if !isTeam && slices.ContainsFunc(list, func(s api.ServiceExposure) bool { return s.Lookups == nil }) {
+	if !a.isTeam() && slices.ContainsFunc(list, func(s api.ServiceExposure) bool { return s.Lookups == nil }) {
 		add(stepLookups, protect.Flag("--lookups"))
 	}
-	if !isTeam && slices.ContainsFunc(list, func(s api.ServiceExposure) bool { return s.OpenToNode }) {
+	if !a.isTeam() && slices.ContainsFunc(list, func(s api.ServiceExposure) bool { return s.OpenToNode }) {
 		add(stepCloseNode, protect.Flag("--close-node"))
 	}
 	if !isNamed && len(list) > 0 {

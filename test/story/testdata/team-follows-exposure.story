@@ -7,3 +7,6 @@ traffic
 finish shop narrow
 bulkhead exposure -n shop
 follow-advice protect 1
+delete shop/web
+bulkhead exposure -n shop
+follow flows 0 if-printed
