@@ -100,7 +100,7 @@ func title(p cli.Platform, al *alert.Alert) string {
 		text += " called " + target + ", which policy denies"
 	}
 	if !calls[0].Passed.IsZero() {
-		text += "; that is allowed now"
+		text += "; that passes now" // perhaps only because of a mode, while policy still denies it
 	}
 	return text
 }

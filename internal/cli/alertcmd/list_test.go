@@ -28,7 +28,7 @@ func TestTitle(t *testing.T) {
 		want    string
 	}{
 		{alert.DeniedBy, policy.Deny, []alert.Edge{fixed, db}, "shop/web was blocked from calling shop/db on TCP/5432"},
-		{alert.DeniedBy, policy.Deny, []alert.Edge{fixed}, "shop/web was blocked from calling shop/cache on TCP/6379; that is allowed now"},
+		{alert.DeniedBy, policy.Deny, []alert.Edge{fixed}, "shop/web was blocked from calling shop/cache on TCP/6379; that passes now"},
 		{alert.DeniedBy, policy.Deny, []alert.Edge{visit}, "198.51.100.7 was blocked from calling shop/db on TCP/22"},
 		{alert.DeniedBy, policy.Alert, []alert.Edge{db, call("shop/db", 22)}, "shop/web called shop/db on 2 ports, which policy denies"},
 		{alert.NewEdge, policy.Allow, []alert.Edge{db, call("node", 22)}, "shop/web called shop/db and the node, which is new"},

@@ -74,7 +74,7 @@ func printAlert(v cli.View, al *ShownAlert) {
 var callHeadings = map[string]string{
 	callsDenied:  "Policy denies these calls:",
 	callsNew:     "These calls were not seen while Bulkhead was learning:",
-	callsAllowed: "These calls are allowed now:",
+	callsAllowed: "These calls pass now:",
 }
 
 func printCalls(v cli.View, al *ShownAlert) {
