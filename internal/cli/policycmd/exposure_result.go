@@ -117,7 +117,9 @@ func (a *app) protectSteps(list []api.ServiceExposure, isNamed bool) (steps []ne
 	if !a.isTeam() && slices.ContainsFunc(list, func(s api.ServiceExposure) bool { return s.OpenToNode }) {
 		add(stepCloseNode, protect.Flag("--close-node"))
 	}
-	if !isNamed && len(list) > 0 {
+	// Closing would also restrict an open direction, so protect refuses it if that has calls.
+	hasOpenDirection := func(s api.ServiceExposure) bool { return !s.Ingress.Isolated || !s.Egress.Isolated }
+	if !isNamed && len(list) > 0 && !slices.ContainsFunc(list, hasOpenDirection) {
 		add(stepClose, protect.Flag("--close"))
 	}
 	return steps
