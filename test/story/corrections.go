@@ -32,6 +32,10 @@ var corrections = []*correction{
 		result: "During a quarantine, they also list the calls and the clients that only it blocks.",
 	},
 	{
+		since: "v0.9.0", commands: "`alerts`",
+		result: "A denied call to a DNS resolver gets `passed` once a change lets it pass, as other calls do.",
+	},
+	{
 		since: "v0.9.0", commands: "`rules`, `trace`",
 		result: "The rules compare a few CIDR blocks directly, and omit the sets that a workload does not need. No verdict changes.",
 	},
