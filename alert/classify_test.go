@@ -209,6 +209,16 @@ func TestJudge(t *testing.T) {
 			"medium new-edge shop/web → world allow: shop/web-1 called 198.51.100.7 on TCP/443, which shop/web never did during learning; no policy denies it and it was let through [baseline shop/web]\n" +
 				"  if this is expected: bulkhead allow " + idOf("shop/web") + "; if not: bulkhead deny " + idOf("shop/web")},
 
+		{"new, and denied by a policy that mode learn suspends", "",
+			func(s *scene) { s.baseline.Lock(identity.Service{Namespace: "shop", Name: "web"}, morning) },
+			func(s *scene) Case {
+				c := s.seen(policy.Egress, web, outside, identity.TCP, 443, policy.Allow)
+				c.Decision.Verdict, c.Decision.Egress.Verdict, c.ClientMode = policy.Deny, policy.Deny, policy.Learn
+				return c
+			},
+			"medium new-edge shop/web → world allow: shop/web-1 called 198.51.100.7 on TCP/443, which shop/web never did during learning; policy denies it, but mode learn let it through [baseline shop/web]\n" +
+				"  if this is expected: bulkhead allow " + idOf("shop/web") + "; if not: bulkhead deny " + idOf("shop/web")},
+
 		{"a frame with another's sender", "", nil, func(s *scene) Case {
 			c := s.makeCase(flow.Record{Time: morning, Event: flow.Spoof, Sensor: flow.AtGuard, Direction: policy.Egress,
 				Client: netip.MustParseAddr(web), Server: netip.MustParseAddr(db), Protocol: identity.UDP, Port: 53,

@@ -190,7 +190,7 @@ func violation(side policy.SideDecision) (text, name string) {
 	return "", ""
 }
 
-// newEdge returns the alert for a connection that no policy denies and that a baseline lacks.
+// newEdge returns the alert for a connection that passes without an alert of policy, and that a baseline lacks.
 func newEdge(c *Case) Alert {
 	a, k := connection(c)
 	a.Kind = NewEdge
@@ -200,12 +200,14 @@ func newEdge(c *Case) Alert {
 	}
 	a.Violated = c.Baseline.String()
 	a.Breaks = "baseline " + a.Violated
-	a.Reason = fmt.Sprintf("%s called %s, which %s never did during learning; no policy denies it and it was let through",
-		a.Client.name(), a.target(k), a.Client.service())
+	outcome := "no policy denies it and it was let through"
+	if c.Decision.Verdict != policy.Allow { // as under the emergency switch
+		outcome = "policy denies it, but mode learn let it through"
+	}
+	a.Reason = fmt.Sprintf("%s called %s, which %s never did during learning; %s", a.Client.name(), a.target(k), a.Client.service(), outcome)
 	if k.Client.Kind != identity.Pod || c.Baseline != k.Client.Service {
-		a.Reason = fmt.Sprintf("%s called %s, which no %s of %s did while %s was learning; "+
-			"no policy denies it and it was let through", a.Client.name(), a.target(k), a.choose("workload", "container"),
-			a.show(k.Client.String()), a.show(c.Baseline.String()))
+		a.Reason = fmt.Sprintf("%s called %s, which no %s of %s did while %s was learning; %s",
+			a.Client.name(), a.target(k), a.choose("workload", "container"), a.show(k.Client.String()), a.show(c.Baseline.String()), outcome)
 	}
 	a.setRemedy(remedy{intro: "if this is expected: ", allow: true, block: true})
 	return a

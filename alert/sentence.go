@@ -131,7 +131,7 @@ func summaryOutcome(a *Alert, edges []Edge) string {
 	case stopped == 0 && a.Verdict == policy.Alert:
 		return "all were let through by mode alert"
 	case stopped == 0:
-		return "no policy denies them and they were let through"
+		return "all were let through"
 	case stopped < len(edges):
 		return fmt.Sprintf("%d of them were blocked", stopped)
 	}
