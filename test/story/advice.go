@@ -315,11 +315,17 @@ func (p *player) showAlert(args []string) {
 		return
 	}
 	n, _ := parsePorts(args[0])
-	list := filter(p.terminal.alerts(), func(a alert) bool { return a.Kind == "denied" })
-	if p.witness != nil { // two releases have to show the same alert, but the order of concurrent calls varies
-		slices.SortStableFunc(list, func(a, b alert) int { return strings.Compare(a.call(), b.call()) })
-	}
-	if len(list) > 0 {
+	if list := p.alertsOfKind("denied"); len(list) > 0 {
 		p.run([]string{"alerts", "show", list[len(list)-1-n%len(list)].ID}, false)
 	}
+}
+
+// alertsOfKind returns alerts for a step to choose from, the latest last. Two releases have to choose the same one, so they
+// sort by the call instead: the order of concurrent calls varies, and so does the delay of a repeated one.
+func (p *player) alertsOfKind(kind string) []alert {
+	list := filter(p.terminal.alerts(), func(a alert) bool { return a.Kind == kind })
+	if p.witness != nil {
+		slices.SortStableFunc(list, func(a, b alert) int { return strings.Compare(a.call(), b.call()) })
+	}
+	return list
 }

@@ -327,7 +327,7 @@ func (p *player) decideAlert(args []string) {
 	if slices.Contains(args, "held") {
 		kind = "new-edge"
 	}
-	if list := filter(p.terminal.alerts(), func(a alert) bool { return a.Kind == kind }); len(list) > 0 {
+	if list := p.alertsOfKind(kind); len(list) > 0 {
 		p.run(strings.Fields(args[0]+" "+list[len(list)-1].ID+p.out()), false)
 	}
 }

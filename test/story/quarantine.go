@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"syscall"
+	"time"
 )
 
 // duringQuarantine are the things that can happen while a service is in quarantine.
@@ -74,6 +75,9 @@ func (p *player) quarantine(args []string) {
 		restore := p.disturb(t, q, args[1])
 		p.settle()
 		p.observeIsolation(t, q)
+		if p.witness != nil { // an alert names the quarantine only if its daemon reads the counters before the end
+			time.Sleep(counterDelay)
+		}
 		restore()
 		q.lift = p.executeNoted(with("--lift", "--yes")...)
 		p.awaitTeam(q.lift, false)
@@ -83,6 +87,9 @@ func (p *player) quarantine(args []string) {
 	p.checkLaw(14, func(k *checker) { k.quarantineOpensNothing(t, q) })
 	p.checkLaw(15, func(k *checker) { k.adviceIsStated(t, q.set) })
 }
+
+// counterDelay is the longest time until a daemon reports a call that repeats an earlier one.
+const counterDelay = 12 * time.Second
 
 func (p *player) executeNoted(words ...string) *command {
 	c := p.execute(words...)
