@@ -53,12 +53,12 @@ func printShortHelp(w io.Writer, cmd *cobra.Command, names []string) {
 	if cmd.HasParent() {
 		fmt.Fprintf(w, "%s\n\n", cmp.Or(cmd.Long, cmd.Short))
 	} else {
-		fmt.Fprintf(w, "%s.\n", cmd.Short)
+		fmt.Fprintf(w, "%s.\n\n", cmd.Short)
 		fmt.Fprintf(w, "  To begin:                   %s protect -n NAME\n", program)
-		fmt.Fprintf(w, "  To allow all traffic now:   %s mode --all learn\n", program)
+		fmt.Fprintf(w, "  To allow all traffic now:   %s mode --all learn\n\n", program)
 	}
 
-	fmt.Fprintf(w, "Usage: %s [command] [flags]\n", cmd.CommandPath())
+	fmt.Fprintf(w, "Usage: %s [command] [flags]\n\nCommands:\n", cmd.CommandPath())
 	for _, name := range names {
 		sub, _, err := cmd.Find([]string{name})
 		cli.Must(err)
@@ -72,7 +72,7 @@ func printShortHelp(w io.Writer, cmd *cobra.Command, names []string) {
 	for _, name := range commonFlags {
 		flags.AddFlag(cmd.Root().PersistentFlags().Lookup(name))
 	}
-	fmt.Fprintf(w, "Flags:\n%s", flags.FlagUsages())
+	fmt.Fprintf(w, "\nFlags:\n%s\n", flags.FlagUsages())
 	fmt.Fprintf(w, "See \"%s help all\" for more commands, and \"help flags\" for more flags.\n", program)
 }
 
