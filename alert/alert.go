@@ -32,7 +32,7 @@ const (
 	Expired          Kind = "expired"           // low: a rule expired
 	Bound            Kind = "bound"             // high: a workload exceeded maxEntries, or its record of peers is full; low if a reply set stays full
 	Cluster          Kind = "cluster"           // high or critical: an unauthorized update from a member, or a conflicting address claim, was rejected, or a concurrent change was lost
-	State            Kind = "state"             // critical: the stored state was damaged and set aside; policies, modes and workloads come from copies, history and learned calls are lost
+	State            Kind = "state"             // critical: the stored state was damaged and set aside; policies, modes and workloads come from copies, the policy history and learned calls are lost
 	DaemonDown       Kind = "daemon-down"       // high; medium for a past downtime without a refused start or the emergency switch: the workloads of a node have had no daemon for a minute, or the daemon is back after that, after refused starts or after a restart by systemd's watchdog
 	Unprotected      Kind = "unprotected"       // high: a service runs with less protection than it had, or under another name without it, and no command declared that; medium: a new service is the only unrestricted one of its namespace or project
 	Emergency        Kind = "emergency"         // high: a user turned on the emergency switch; the alert stays open until the switch is lifted
@@ -75,7 +75,7 @@ type Party struct {
 	Name     string     `json:"name,omitempty"`     // first DNS name that the client resolved to this address
 
 	DisplayName string `json:"displayName,omitempty"` // "project/name" or the name of a container, if text for people uses that instead of service
-	RunOf       string `json:"runOf,omitempty"`       // the job of which the client may be a single run, by its name
+	RunOf       string `json:"runOf,omitempty"`       // a job; set if the client's name suggests that it is a single run of that job
 
 	Process *flow.Process `json:"process,omitempty"` // first client process that opened a connection: command without arguments, pid, user, image, notInImage, and sidecar for a container that shares the network of the workload
 }
@@ -142,12 +142,12 @@ type Details struct {
 	LastLetThrough  time.Time `json:"lastLetThrough,omitzero"`  // time of the last such event; verdict applies only to those
 
 	Cause     string     `json:"cause,omitempty"`     // denied: the change of policies or modes that cut these connections
-	Episode   string     `json:"episode,omitempty"`   // the event that began it, after earlier alerts of the client had ended; emergency, invalid-config, daemon-down: the occurrence of that state
+	Episode   string     `json:"episode,omitempty"`   // the event that opened this alert, which distinguishes it from earlier alerts of the same client or about the same state
 	Scan      string     `json:"scan,omitempty"`      // ID of the possible scan that it is part of; set if it began with a port where nothing listens
 	Sweep     bool       `json:"sweep,omitempty"`     // port-scan: many of the ports listen, and policy denies them
 	Changes   []string   `json:"changes,omitempty"`   // the changes of its network or programs that can be allowed for the service
 	Responses []Response `json:"responses,omitempty"` // automatic responses
-	Commands  []string   `json:"commands,omitempty"`  // those of the advice that allow, deny or show the alert, or quarantine its workloads
+	Commands  []string   `json:"commands,omitempty"`  // the advised commands that allow or deny its calls, show the alert, or quarantine its workloads
 
 	// each suggested command with its purpose and its calls or services, the narrowest remedy first
 	Advice []advice.Advice `json:"advice,omitempty"`
@@ -191,7 +191,7 @@ type Edge struct {
 
 	AppProtocol string `json:"appProtocol,omitempty"` // application protocol: "TLS", "PostgreSQL"
 	SharedWith  string `json:"sharedWith,omitempty"`  // the allowed name whose address let this denied name pass
-	Until       string `json:"until,omitempty"`       // the change that caused the denial, and the command to roll it back
+	Until       string `json:"until,omitempty"`       // for a call that was allowed until a change of policy: that change, and the command that reverts it
 	Change      string `json:"change,omitempty"`      // that change without the command; the same on all nodes
 
 	Quarantined  bool `json:"quarantined,omitempty"`  // a quarantine blocked its latest connection

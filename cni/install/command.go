@@ -16,7 +16,7 @@ import (
 )
 
 const usage = `Usage:
-  bulkhead-cni install [flags]     add the plugin to the CNI configuration of this node's container runtimes,
+  bulkhead-cni install [flags]     add the CNI plugin to the configuration of this node's container runtimes,
                                    a hook if Podman does not use CNI, and a runtime wrapper if Docker is running
   bulkhead-cni uninstall [flags]   restore their configuration
   bulkhead-cni status [flags]      show that configuration, and containers that run without rules;
@@ -112,7 +112,7 @@ func (o *Options) flagSet(watch *bool, stderr io.Writer) *flag.FlagSet {
 		"all networks in the folder (default: the pod network and nerdctl's networks, or all if Podman uses CNI)")
 	flags.BoolVar(&o.DryRun, "dry-run", false, "print the changes without making them")
 	flags.DurationVar(&o.Wait, "wait", 0, "install: how long to wait for a network and for the daemon")
-	flags.BoolVar(watch, "watch", false, "install: keep running, and add the plugin again whenever the configuration is rewritten")
+	flags.BoolVar(watch, "watch", false, "install: keep running, and add the CNI plugin again whenever the configuration is rewritten")
 	flags.BoolVar(&o.upgrade, "upgrade", false, "install: update Docker's runtime wrapper, but do not add it (implied by --watch)")
 	flags.BoolVar(&o.noCopy, "no-copy", false,
 		"install: add no NAME"+copySuffix+", for runtimes that attach pods to every file of the folder (default: the previous choice)")

@@ -53,7 +53,7 @@ func (o Options) askDaemon(ctx context.Context, h host) error {
 type noDaemonError struct{ error }
 
 func (e *noDaemonError) Error() string {
-	return fmt.Sprintf("bulkheadd does not accept containers yet, so none would start with the plugin in the chain: "+
+	return fmt.Sprintf("bulkheadd does not accept containers yet, so none would start with the CNI plugin in the chain: "+
 		"%v; nothing was changed", e.error)
 }
 

@@ -232,7 +232,7 @@ func TestRefusals(t *testing.T) {
 	t.Run("no daemon", func(t *testing.T) {
 		n := newNode(t, listed(main)...)
 		before := n.files()
-		n.want(exitError, "none would start with the plugin in the chain: dial", "install")
+		n.want(exitError, "none would start with the CNI plugin in the chain: dial", "install")
 		if diff := cmp.Diff(before, n.files()); diff != "" {
 			t.Errorf("something was changed: %s", diff)
 		}

@@ -87,7 +87,7 @@ func (o Options) unchainAll(h host, runtimeFolders []folders) (bool, error) {
 		}
 		time.Sleep(reloadWait)
 	}
-	return true, errors.New("another program keeps adding bulkhead-cni to the chain, so the plugin stays; " +
+	return true, errors.New("another program keeps adding bulkhead-cni to the chain, so the CNI plugin stays; " +
 		"remove it from that program's configuration, and uninstall again")
 }
 

@@ -148,7 +148,7 @@ func (o Options) follow(events *fsnotify.Watcher) {
 }
 
 // errStoodDown reports that the plugin was uninstalled or another watch has taken over.
-var errStoodDown = errors.New("the plugin was uninstalled or another watcher has started; this watcher is now idle")
+var errStoodDown = errors.New("the CNI plugin was uninstalled or another watcher has started; this watcher is now idle")
 
 // watchFile returns the path of the file that identifies the active watch.
 func (o Options) watchFile() (string, error) {

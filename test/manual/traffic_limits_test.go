@@ -9,10 +9,10 @@ import (
 
 // trafficLimits are the limits that packets and peers can reach. label is that of bulkhead_limit_fill_ratio.
 var trafficLimits = []struct{ dir, name, what, label, allowed, denied string }{
-	{"firewall", "ReplyAllowedSize", "clients of a server, within 24 h (TCP) or 180 s (UDP)", "served-clients", "passes", "denied, except hand-made responses"},
+	{"firewall", "ReplyAllowedSize", "clients of a server, within 24 h (TCP) or 180 s (UDP)", "served-clients", "passes", "denied, except hand-made replies"},
 	{"firewall", "ReplyAllowedSize", "TCP clients of a guest or nested container, within 24 h", "guest-clients", "passes; further clients may have to reconnect when egress becomes restricted", "denied; open connections of further clients may outlast a revocation"},
-	{"firewall", "UDPPendingSize", "UDP requests sent within 180 s", "udp-requests", "passes if the response comes within 30 s", "denied"},
-	{"firewall", "spillSize", "further UDP requests within 30 s, received or sent", "spill", "passes", "denied, unless it could be a response"},
+	{"firewall", "UDPPendingSize", "UDP requests sent within 180 s", "udp-requests", "passes if the reply comes within 30 s", "denied"},
+	{"firewall", "spillSize", "further UDP requests within 30 s, received or sent", "spill", "passes", "denied, unless it could be a reply"},
 	{"firewall", "portsSize", "ports recorded instead of peers", "reply-ports", "cannot fill", "cannot fill"},
 	{"firewall", "UDPCacheSize", "cached UDP verdicts, per direction", "udp-cache", "passes", "denied"},
 	{"firewall", "fragmentsSize", "fragmented packets sent per second", "fragments", "passes", "denied, except hand-made fragments to allowed peers"},

@@ -189,7 +189,7 @@ func versionMismatch(pod *corev1.Pod, daemonVersion, pluginVersion string) error
 		}
 	}
 	return api.Errorf(api.NotReady, "version mismatch: this plugin (%s) cannot use the daemon on node %s (%s); "+
-		"install the plugin and the chart from the same release",
+		"install the kubectl plugin and the chart from the same release",
 		pluginVersion, pod.Spec.NodeName, daemonVersion)
 }
 

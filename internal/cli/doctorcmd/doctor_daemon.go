@@ -94,7 +94,7 @@ func (d *doctor) unreachable(err error) {
 	var dial *api.DialError
 	switch {
 	case errors.As(err, &dial) && dial.Unsupported() != "":
-		const remedy = "if the plugin is already installed, let containers start without it: bulkhead-cni uninstall"
+		const remedy = "if the CNI plugin is already installed, let containers start without it: bulkhead-cni uninstall"
 		d.report(checkFail, "kernel", remedy, "%s", dial.Unsupported())
 	case api.HasCode(err, api.NotReady), api.HasCode(err, api.Denied), d.elsewhere, d.kubernetes:
 		// The message includes the remedy.

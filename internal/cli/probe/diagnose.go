@@ -26,7 +26,7 @@ func (d *deployment) diagnoseDaemons(ctx context.Context) (*Finding, error) {
 			return fail("no daemon runs on "+n.name+", so pods of the probe run without rules",
 				"check the daemon's pod there, and the chart values nodeSelector, affinity and tolerations"), nil
 		case !ready:
-			return fail("the daemon on "+n.name+" is not ready; unless the plugin is chained there, a new pod sends before it has rules",
+			return fail("the daemon on "+n.name+" is not ready; unless the CNI plugin is chained there, a new pod sends before it has rules",
 				"kubectl "+command.Doctor(n.name).String()+" shows the cause"), nil
 		}
 	}
@@ -48,7 +48,7 @@ func diagnose(t *trial) *Finding {
 			"kubectl bulkhead status shows an emergency switch, stored modes and an unreachable API server")
 	case t.hasEnd(api.ProtectionNone):
 		return fail("pods of the probe run without rules",
-			"kubectl bulkhead doctor shows nodes without a daemon or without the plugin")
+			"kubectl bulkhead doctor shows nodes without a daemon or without the CNI plugin")
 	case t.hasEnd(api.ProtectionUnconfirmed):
 		return fail("a node has not confirmed the rules of the probe's pods",
 			"kubectl bulkhead status shows nodes that are down, cut off or behind")
@@ -107,7 +107,7 @@ func leak(t *trial) *Finding {
 	switch t.kind {
 	case firstPacket:
 		return fail("a new pod sends before it has rules",
-			"kubectl bulkhead doctor shows whether the plugin is chained; check also the chart value failurePolicy")
+			"kubectl bulkhead doctor shows whether the CNI plugin is chained; check also the chart value failurePolicy")
 	case deniedLookup:
 		return fail("a denied DNS lookup leaves the pod", "check the node's warnings in kubectl bulkhead status; "+reportIt)
 	case translated, otherNode:
@@ -115,7 +115,7 @@ func leak(t *trial) *Finding {
 			"check the node's warnings in kubectl bulkhead status; "+reportIt)
 	}
 	return fail("denied connections pass: the pods have no rules, or old ones",
-		"kubectl bulkhead doctor shows nodes without a daemon or without the plugin; "+reportIt)
+		"kubectl bulkhead doctor shows nodes without a daemon or without the CNI plugin; "+reportIt)
 }
 
 // drop explains an allowed connection that was blocked.
@@ -144,7 +144,7 @@ func drop(t *trial) *Finding {
 
 func startFinding(e *startError) *Finding {
 	if strings.Contains(e.cause, "unknown command") {
-		return fail(e.Error(), "install the plugin and the chart from the same release")
+		return fail(e.Error(), "install the kubectl plugin and the chart from the same release")
 	}
 	return fail(e.Error(), "if the message names Bulkhead, no pod can start there: run kubectl "+command.Doctor(e.node).String())
 }

@@ -43,7 +43,7 @@ func (g *Graphs) load(ctx context.Context, name string) (*namespace, error) {
 	heartbeat := cmp.Or(g.DaemonNamespace, "bulkhead-system") + "/bulkhead" + servicegraph.HeartbeatSuffix
 	for _, item := range items {
 		if o, err := servicegraph.Decode(item); err != nil {
-			gaps = append(gaps, fmt.Sprintf("%v; use the plugin of the daemons' release", err))
+			gaps = append(gaps, fmt.Sprintf("%v; use the kubectl plugin of the daemons' release", err))
 		} else {
 			graphs = append(graphs, &o.Graph)
 		}

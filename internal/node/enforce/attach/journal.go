@@ -25,7 +25,7 @@ func (h *Handler) AdoptJournals(ctx context.Context) {
 func (h *Handler) adoptJournal(ctx context.Context, journal cni.Journal) {
 	list, err := journal.List()
 	if err != nil {
-		h.log.Error("journal of the plugin not read", "dir", journal.Dir, "err", err)
+		h.log.Error("journal of the CNI plugin not read", "dir", journal.Dir, "err", err)
 	}
 	for _, p := range list {
 		id := p.Request.ContainerID
@@ -51,7 +51,7 @@ func (h *Handler) adoptJournal(ctx context.Context, journal cni.Journal) {
 			h.alerts.Send(a)
 		}
 		if err := journal.Remove(id, ifname); err != nil {
-			h.log.Error("journal of the plugin not cleared", "workload", id, "err", err)
+			h.log.Error("journal of the CNI plugin not cleared", "workload", id, "err", err)
 		}
 	}
 }

@@ -190,6 +190,6 @@ func (h *Handler) ResolverWarning() string {
 		return ""
 	}
 	return fmt.Sprintf("%s no known resolver (%s first): allowDNS and DNS name rules have no effect; "+
-		`set resolvers in the configuration or, if the plugin is chained, add "dns": true to its capabilities`,
+		`set resolvers in the configuration or, if the CNI plugin is chained, add "dns": true to its capabilities`,
 		count.Of(len(affected), "workload has", "workloads have"), affected[0])
 }

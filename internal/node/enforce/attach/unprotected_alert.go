@@ -81,7 +81,7 @@ func (h *Handler) unchainedAdvice(cand *candidate) string {
 			"and register new nodes with that taint"
 	}
 	advice := "find out what rewrites the CNI configuration: bulkhead-cni status; " +
-		"bulkhead-cni install --watch restores the plugin automatically"
+		"bulkhead-cni install --watch restores the CNI plugin automatically"
 	if cand.Source == fromPodman {
 		advice = "check that Podman still calls Bulkhead: bulkhead-cni status for CNI networks, bulkhead-cni hook install for others"
 	}

@@ -13,7 +13,7 @@ type Kubernetes struct {
 	Kubeconfig string // kubeconfig: path of a kubeconfig file
 	InCluster  bool   // inCluster: use the pod's service account
 	DaemonSet  string // daemonSet: NAMESPACE/NAME of the DaemonSet that runs this daemon; when it is deleted, `bulkheadd cleanup` cleans the node up
-	CNIConfDir string // cniConfDir: directory of the runtime's networks. If set, the daemon is ready only while the plugin is chained there or NRI is connected; the cleanup uses it too
+	CNIConfDir string // cniConfDir: directory of the runtime's networks. If set, the daemon is ready only while the CNI plugin is chained there or NRI is connected; the cleanup uses it too
 	CNIBinDir  string // cniBinDir: for the clean-up, the folder of the runtime's plugins; default: from the runtime's configuration
 
 	StartupTaint string // startupTaint: key of a taint that the daemon removes from its node when it is ready
@@ -55,6 +55,6 @@ func (c *Kubernetes) check(reject func(key, format string, args ...any)) {
 	case c.StartupTaint != "" && len(validation.IsQualifiedName(c.StartupTaint)) > 0:
 		reject("kubernetes.startupTaint", "%q: want only the key of a taint, such as bulkhead.dev/not-ready", c.StartupTaint)
 	case c.StartupTaint != "" && c.CNIConfDir == "":
-		reject("kubernetes.startupTaint", "needs kubernetes.cniConfDir, to check that the plugin is chained")
+		reject("kubernetes.startupTaint", "needs kubernetes.cniConfDir, to check that the CNI plugin is chained")
 	}
 }

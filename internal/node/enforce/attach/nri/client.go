@@ -136,7 +136,7 @@ func (s *session) awaitConfiguration(ctx context.Context, req *ttrpc.Request, re
 	case <-s.lost:
 	case <-ctx.Done():
 	}
-	return errors.New("the runtime did not configure the plugin")
+	return errors.New("the runtime did not configure the NRI plugin")
 }
 
 // watchedConn reports the end of a connection, which the library does only after the registration.
