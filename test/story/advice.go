@@ -128,7 +128,7 @@ func (w *world) isAbout(a advice, end string) bool {
 
 func init() {
 	// Follow the Nth advice with this purpose of the latest command, and try its effect with packets.
-	actions["follow-advice"] = &action{name: "follow-advice", args: strings.Join(purposes, "|") + " N", take: (*player).followAdvice}
+	actions["follow-advice"] = &action{name: "follow-advice", args: strings.Join(purposes, "|") + " N [if-printed]", take: (*player).followAdvice}
 
 	// Show the Nth latest alert about a denial. Its ID differs each time that a story is played.
 	actions["show-alert"] = &action{name: "show-alert", args: "N", take: (*player).showAlert}
@@ -138,7 +138,9 @@ func (p *player) followAdvice(args []string) {
 	list := p.adviceTo(args[0])
 	if len(list) == 0 || p.partitioned {
 		p.note("  # no such advice was printed")
-		p.idleFollows++
+		if !slices.Contains(args, "if-printed") {
+			p.idleFollows++
+		}
 		return
 	}
 	n, _ := parsePorts(args[1])

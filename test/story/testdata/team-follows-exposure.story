@@ -9,4 +9,4 @@ bulkhead exposure -n shop
 follow-advice protect 1
 delete shop/web
 bulkhead exposure -n shop
-follow flows-forget 0 if-printed
+follow-advice record 0 if-printed
