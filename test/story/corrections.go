@@ -33,7 +33,7 @@ var corrections = []*correction{
 	},
 	{
 		since: "v0.9.0", commands: "`alerts`",
-		result: "A denied call to a DNS resolver gets `passed` once a change lets it pass, as other calls do.",
+		result: "A denied call to a DNS resolver gets `passed` once a change lets it pass, also if other workloads use other resolvers.",
 	},
 	{
 		since: "v0.9.0", commands: "`rules`, `trace`",

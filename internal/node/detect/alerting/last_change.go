@@ -102,6 +102,20 @@ func (c *lastChange) until() string {
 	return c.name + alert.ToUndo + c.undo + ")"
 }
 
+// adviseUndos calls [lastChange.adviseUndo] for each change and alert. Changes of one second share a name. It skips those,
+// because undoing the wrong one could block more.
+func adviseUndos(changes []*lastChange, list []alert.Alert) {
+	for _, c := range changes {
+		hasSameName := func(o *lastChange) bool { return o != c && o.name == c.name }
+		if slices.ContainsFunc(changes, hasSameName) {
+			continue
+		}
+		for i := range list {
+			c.adviseUndo(&list[i])
+		}
+	}
+}
+
 // adviseUndo adds the command that undoes the change to an alert whose connections it still denies. Only a quarantine is a
 // wider remedy.
 func (c *lastChange) adviseUndo(a *alert.Alert) {

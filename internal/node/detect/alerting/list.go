@@ -3,7 +3,6 @@ package alerting
 import (
 	"context"
 	"encoding/json"
-	"slices"
 
 	"github.com/bulkhead-firewall/bulkhead/alert"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/feed"
@@ -21,16 +20,7 @@ func (am *Manager) alertsOf(kind string, limit int) []alert.Alert {
 		list = list[len(list)-limit:]
 	}
 
-	for _, c := range changes {
-		// Changes of one second share a name, and undoing the wrong one could block more.
-		isNamesake := func(o *lastChange) bool { return o != c && o.name == c.name }
-		if slices.ContainsFunc(changes, isNamesake) {
-			continue
-		}
-		for i := range list {
-			c.adviseUndo(&list[i])
-		}
-	}
+	adviseUndos(changes, list)
 	return list
 }
 

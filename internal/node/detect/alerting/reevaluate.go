@@ -2,10 +2,10 @@ package alerting
 
 import (
 	"maps"
-	"net/netip"
 
 	"github.com/bulkhead-firewall/bulkhead/alert"
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/resolve"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 	"github.com/bulkhead-firewall/bulkhead/policy/explain"
@@ -60,30 +60,18 @@ func (am *Manager) Reevaluate() {
 // representative returns the connection between current peers that stands for an edge of an alert.
 func representative(s *state.State, a *alert.Alert, e alert.Edge) (conn policy.Connection, known bool) {
 	clients, clientErr := Peers(s.View, ClientOf(a, e), 0)
-	if clientErr != nil {
+	servers, serverErr := Peers(s.View, e.Server, e.Port)
+	if clientErr != nil || serverErr != nil {
 		return policy.Connection{}, false
 	}
-	servers := serversOf(s.View, a, e, clients[0])
-	if len(servers) == 0 {
-		return policy.Connection{}, false
+	if e.Server == policy.NetworkDNS { // each client has its own resolvers
+		queried := servers[0]
+		if a.Server.Service == e.Server {
+			queried.Addr = a.Server.Addr
+		}
+		servers = []identity.Peer{resolve.OwnResolver(s.View, clients[0].Workload, queried)}
 	}
 	toServer := func(_, i int) (policy.Connection, error) { return ConnectionOf(clients[0], servers[i], e), nil }
 	conn, _, err := explain.StandIn(1, min(len(servers), maxServersEvaluated), toServer, s.Outcome)
 	return conn, err == nil
-}
-
-// serversOf returns the current peers for the server of an edge. The meaning of "dns" depends on the client.
-func serversOf(view *identity.View, a *alert.Alert, e alert.Edge, client identity.Peer) (servers []identity.Peer) {
-	if e.Server != policy.NetworkDNS {
-		servers, _ = Peers(view, e.Server, e.Port) // one that is gone has none
-		return servers
-	}
-	resolvers := view.ResolversOf(client.Workload)
-	if a.Server.Service == e.Server && a.Server.Addr.IsValid() {
-		resolvers = []netip.Addr{a.Server.Addr}
-	}
-	for _, addr := range resolvers {
-		servers = append(servers, identity.Peer{Kind: identity.Resolver, Addr: addr})
-	}
-	return servers
 }
