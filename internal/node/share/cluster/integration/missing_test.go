@@ -106,18 +106,22 @@ func TestMissingNodeConcernsItsServices(t *testing.T) {
 
 // Only the silent node has seen the calls of a replica that ran there for a moment.
 func TestMissingNodeConcernsShortLivedReplicas(t *testing.T) {
-	simulate(t, func(p *pool) {
-		worker := p.join(p.next())
-		p.place("db", p.stable[1])
-		p.fail(worker)
-		p.expectIncomplete(enforcing("shop/db"))
+	for name, silence := range map[string]func(*pool, *machine){"before it is missed": (*pool).powerOff, "afterwards": (*pool).fail} {
+		t.Run(name, func(t *testing.T) {
+			simulate(t, func(p *pool) {
+				worker := p.join(p.next())
+				p.place("db", p.stable[1])
+				silence(p, worker)
+				time.Sleep(time.Second)
 
-		p.placeReplica("db-2", "db", worker)
-		p.delete(live.Pods, "shop", "db-2")
-		p.expectIncomplete(enforcing("shop/db"), "shop/db")
-		time.Sleep(10 * time.Minute)
-		p.expectIncomplete(enforcing("shop/db"), "shop/db")
-	})
+				p.placeReplica("db-2", "db", worker)
+				p.delete(live.Pods, "shop", "db-2")
+				p.expectIncomplete(enforcing("shop/db"), "shop/db")
+				time.Sleep(10 * time.Minute)
+				p.expectIncomplete(enforcing("shop/db"), "shop/db")
+			})
+		})
+	}
 }
 
 func TestMissingNodeHoldsBackItsPromotions(t *testing.T) {
