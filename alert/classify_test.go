@@ -219,6 +219,16 @@ func TestJudge(t *testing.T) {
 			"medium new-edge shop/web → world allow: shop/web-1 called 198.51.100.7 on TCP/443, which shop/web never did during learning; policy denies it, but mode learn let it through [baseline shop/web]\n" +
 				"  if this is expected: bulkhead allow " + idOf("shop/web") + "; if not: bulkhead deny " + idOf("shop/web")},
 
+		{"a peer denies a server in quarantine", "", nil,
+			func(s *scene) Case {
+				c := s.seen(policy.Egress, web, db, identity.TCP, 5432, policy.Deny)
+				c.Decision.Verdict, c.ClientMode, c.ClientQuarantined = policy.Deny, policy.Enforce, true
+				c.Decision.Egress = policy.SideDecision{Verdict: policy.Deny, Rule: "built-in quarantine", Reason: "it is in quarantine"}
+				return c
+			},
+			"medium denied shop/web → shop/db deny: shop/web-1 tried shop/db on TCP/5432 and was blocked: it is in quarantine [policy shop/quarantine]\n" +
+				"  " + quarantineAdvice()},
+
 		{"a frame with another's sender", "", nil, func(s *scene) Case {
 			c := s.makeCase(flow.Record{Time: morning, Event: flow.Spoof, Sensor: flow.AtGuard, Direction: policy.Egress,
 				Client: netip.MustParseAddr(web), Server: netip.MustParseAddr(db), Protocol: identity.UDP, Port: 53,

@@ -137,6 +137,9 @@ func (a *Alert) explainDenial(c *Case, k flow.Key) {
 	}
 
 	if a.quarantined = c.ClientQuarantined || c.ServerQuarantined && dir == policy.Ingress; a.quarantined {
+		if a.Violated == "" { // the peer's built-in rule has no policy, and scripts expect the same name from either end
+			a.Breaks, a.Violated = quarantineViolation(k, dir)
+		}
 		a.Advice = quarantineAdvice()
 		return
 	}
@@ -188,6 +191,16 @@ func violation(side policy.SideDecision) (text, name string) {
 		return formatPolicies(side.Policies), side.Policies[0]
 	}
 	return "", ""
+}
+
+// quarantineViolation returns the fields Breaks and Violated that a quarantined workload reports itself, for a call that its
+// peer has denied in a direction.
+func quarantineViolation(k flow.Key, denied policy.Direction) (text, name string) {
+	if denied == policy.Ingress {
+		return "rule quarantine egress[0]", "quarantine"
+	}
+	name = path.Join(k.Server.Service.Namespace, "quarantine")
+	return formatPolicies([]string{name}), name
 }
 
 // newEdge returns the alert for a connection that passes without an alert of policy, and that a baseline lacks.
