@@ -1,7 +1,6 @@
 package alerting
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -10,6 +9,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/alert"
 	"github.com/bulkhead-firewall/bulkhead/flow"
+	"github.com/bulkhead-firewall/bulkhead/gossip"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/desired"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/advice"
@@ -78,7 +78,10 @@ func (am *Manager) describeChange(p *desired.Plan, now time.Time) (objects, name
 	node, written := p.Written()
 	switch {
 	case p.ModesBefore.Switch != nil && p.Modes.Switch == nil: // an undo would open every service
-		return "", "the end of the emergency switch, " + cmp.Or(written, now).Local().Format("Jan _2 15:04"), ""
+		if node != "" {
+			at = written.Time().Local().Format("Jan _2 15:04")
+		}
+		return "", "the end of the emergency switch, " + at, ""
 	case g == nil && len(p.Diff) == 0:
 		return "labels", "a change of mode labels in the Kubernetes API, " + at, ", restore the label or annotation"
 	case g == nil:
@@ -88,10 +91,18 @@ func (am *Manager) describeChange(p *desired.Plan, now time.Time) (objects, name
 		return "", fmt.Sprintf("change %d on %s, %s, by files of policyDir", g.Number, am.cfg.Node, at), ""
 	case node != "": // a concurrent change has another number on other nodes
 		undo = fmt.Sprintf(", on %s: %s", am.cfg.Node, command.Undo(g.Number))
-		return "", fmt.Sprintf("a change made on %s, %s", node, written.Local().Format("Jan _2 15:04:05")), undo
+		return "", replicatedName(node, written), undo
 	}
 	undo = ": " + command.Undo(g.Number).String()
 	return "", fmt.Sprintf("change %d on %s, %s", g.Number, am.cfg.Node, at), undo
+}
+
+// replicatedName names a change that all nodes apply. It has the whole timestamp, because each node finds its own number for
+// the change by this name, and a script can make several changes in one second.
+func replicatedName(node string, written gossip.Timestamp) string {
+	const counterMask = 1<<16 - 1 // counts the writes of one millisecond
+	at := written.Time().Add(time.Duration(written & counterMask))
+	return fmt.Sprintf("a change made on %s, %s", node, at.Local().Format("Jan _2 15:04:05.999999999"))
 }
 
 // until returns the text of [alert.Edge.Until].
@@ -100,20 +111,6 @@ func (c *lastChange) until() string {
 		return c.name
 	}
 	return c.name + alert.ToUndo + c.undo + ")"
-}
-
-// adviseUndos calls [lastChange.adviseUndo] for each change and alert. Changes of one second share a name. It skips those,
-// because undoing the wrong one could block more.
-func adviseUndos(changes []*lastChange, list []alert.Alert) {
-	for _, c := range changes {
-		hasSameName := func(o *lastChange) bool { return o != c && o.name == c.name }
-		if slices.ContainsFunc(changes, hasSameName) {
-			continue
-		}
-		for i := range list {
-			c.adviseUndo(&list[i])
-		}
-	}
 }
 
 // adviseUndo adds the command that undoes the change to an alert whose connections it still denies. Only a quarantine is a

@@ -3,27 +3,33 @@ package alerting
 import (
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/alert"
+	"github.com/bulkhead-firewall/bulkhead/gossip"
 )
 
-func TestAdviseUndos(t *testing.T) {
-	for _, c := range []struct {
-		name    string
-		changes []*lastChange
-		want    []uint64
-	}{
-		{"one change has the name", []*lastChange{{name: "later", number: 8}, {name: "noon", number: 7}}, []uint64{7}},
-		{"two have it", []*lastChange{{name: "noon", number: 8}, {name: "noon", number: 7}}, nil},
+func TestUndoOfCloseChanges(t *testing.T) {
+	const millisecond = 1 << 16
+	first := gossip.Timestamp(time.Date(2027, 1, 2, 12, 0, 0, 0, time.UTC).UnixMilli()) * millisecond
+	for name, second := range map[string]gossip.Timestamp{
+		"in one second":                    first + 300*millisecond,
+		"while another node's clock leads": first + 1,
 	} {
-		list := []alert.Alert{{Details: &alert.Details{Edges: []alert.Edge{{Until: "noon", Change: "noon"}}}}}
-		adviseUndos(c.changes, list)
-		var got []uint64
-		for _, a := range list[0].Details.Advice {
-			got = append(got, a.Change)
-		}
-		if !slices.Equal(got, c.want) {
-			t.Errorf("%s: advises undoing %v, want %v", c.name, got, c.want)
+		changes := []*lastChange{{name: replicatedName("n1", second), number: 8}, {name: replicatedName("n1", first), number: 7}}
+		for _, cause := range changes {
+			a := alert.Alert{Details: &alert.Details{Edges: []alert.Edge{{Until: cause.name, Change: cause.name}}}}
+			for _, c := range changes {
+				c.adviseUndo(&a)
+			}
+
+			var got []uint64
+			for _, x := range a.Details.Advice {
+				got = append(got, x.Change)
+			}
+			if !slices.Equal(got, []uint64{cause.number}) {
+				t.Errorf("%s: advises undoing %v, want %d", name, got, cause.number)
+			}
 		}
 	}
 }

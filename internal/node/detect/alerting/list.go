@@ -20,7 +20,11 @@ func (am *Manager) alertsOf(kind string, limit int) []alert.Alert {
 		list = list[len(list)-limit:]
 	}
 
-	adviseUndos(changes, list)
+	for _, c := range changes {
+		for i := range list {
+			c.adviseUndo(&list[i])
+		}
+	}
 	return list
 }
 

@@ -8,7 +8,6 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/gossip"
@@ -278,18 +277,17 @@ func (p *Plan) noteWriter(rec gossip.Record) {
 	p.Change.Put[rec.Key] = stored
 }
 
-// Written returns the node and time of a replicated change. The node is empty for a local change.
-func (p *Plan) Written() (node string, at time.Time) {
+// Written returns the node and timestamp of a replicated change. The node is empty for a local change.
+func (p *Plan) Written() (node string, at gossip.Timestamp) {
 	for _, rec := range p.Records {
 		if rec.Class == ClassSwitch { // the mode records that it rewrites keep their time
-			return rec.Node, rec.Time.Time()
+			return rec.Node, rec.Time
 		}
 		undated := rec.Time < 2*lastBrought // brought by a joining node, or a mask for a default mode that was never set
 		relevant := rec.Class == ClassPolicy || rec.Class == ClassMode
-		earliest := node == "" || rec.Time.Time().Before(at)
+		earliest := node == "" || rec.Time < at
 		if relevant && !undated && earliest {
-			node = rec.Node
-			at = rec.Time.Time()
+			node, at = rec.Node, rec.Time
 		}
 	}
 	return node, at

@@ -14,7 +14,7 @@ func TestTimeOfALift(t *testing.T) {
 	older := gossip.Record{Class: desired.ClassMode, Key: "shop/web", Node: "n1", Time: 1_700_000_000_000 << 16}
 	var p desired.Plan
 	p.Records = []gossip.Record{unset, older, lift}
-	if node, at := p.Written(); node != "n2" || !at.Equal(lift.Time.Time()) {
+	if node, at := p.Written(); node != "n2" || at != lift.Time {
 		t.Errorf("with the switch: %s, %v", node, at)
 	}
 	p.Records = []gossip.Record{unset}
