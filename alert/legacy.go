@@ -9,6 +9,9 @@ import (
 // This file parses the text of alerts that lack the typed fields: those that releases up to v0.4.0 stored or sent, and the
 // advice of any stored or shared alert.
 
+// legacyQuarantineAdvice is [quarantineAdvice] in the alerts of v0.8.0.
+const legacyQuarantineAdvice = "a quarantine blocks this until it is lifted; see: bulkhead quarantine"
+
 // legacyRemedy derives the remedy from the advice of an alert with the given ID. Advice without a command is kept as it is.
 func legacyRemedy(advice, id string) remedy {
 	// Releases up to v0.5.0 suggested the older commands.

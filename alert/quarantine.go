@@ -7,9 +7,10 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 )
 
-// quarantineAdvice is the advice for a call that a quarantine blocked. No rule could allow it.
+// quarantineAdvice is the advice for a call that a quarantine blocked. No rule could allow it. The sentence must remain true
+// after the quarantine has ended, because the alert stays.
 func quarantineAdvice() string {
-	return "a quarantine blocks this until it is lifted; see: " + command.Quarantines().String()
+	return "a quarantine blocked this, regardless of policy; to see whether it still applies: " + command.Quarantines().String()
 }
 
 // decidable returns the current edges that a user can allow or deny.

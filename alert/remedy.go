@@ -103,7 +103,7 @@ func (a *Alert) currentRemedy() remedy {
 		return remedy{obstacle: obstacle, intro: "if this is expected: ", allow: true, block: block}
 	case fix != "":
 		return remedy{intro: "if this is expected: ", allow: true, outro: ", or " + fix}
-	case a.Advice == quarantineAdvice(): // since its first event, the quarantine has ended, and policy denies the call
+	case a.Advice == quarantineAdvice(), a.Advice == legacyQuarantineAdvice: // since its first event, the quarantine has ended, and policy denies the call
 		return remedy{intro: "if this is expected: ", allow: true, block: block}
 	}
 	return a.firstRemedy(a.ID)

@@ -86,7 +86,7 @@ func summaryReason(a *Alert) string {
 		ports := count.Of(len(edges), "port", "ports")
 		return fmt.Sprintf("%s tried %s of %s since %s: %s; %s", outsideClients(edges), ports, a.Server.service(), since, list, outcome)
 	case a.OnlyQuarantined():
-		return fmt.Sprintf("%s makes %d calls that a quarantine denies since %s: %s; %s", client, len(edges), since, list, outcome)
+		return fmt.Sprintf("%s makes %d calls that a quarantine has denied since %s: %s; %s", client, len(edges), since, list, outcome)
 	case slices.ContainsFunc(edges, Edge.OnlyProgram):
 		return fmt.Sprintf("%s makes %d calls since %s: %s; %s", client, len(edges), since, list, outcome)
 	case slices.ContainsFunc(edges, func(e Edge) bool { return e.Known }):
