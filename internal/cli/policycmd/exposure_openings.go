@@ -71,7 +71,7 @@ func pastResultOf(x past.Exposure) PastExposureResult {
 			}
 		}
 
-		mayHaveRule := func(c *past.Caller) bool { return !needsOpening(c) }
+		mayHaveRule := func(c *past.Caller) bool { return !needsOpening(c) || hasRuleAtOtherTimes(s, c) }
 		row.StrangersNeededOpening = len(row.Strangers) > 0 && !slices.ContainsFunc(row.Strangers, mayHaveRule)
 		for i := range row.Openings {
 			row.Openings[i].addAdmitted(row.Strangers)
@@ -131,6 +131,15 @@ func (o *opening) addAdmitted(strangers []*past.Caller) {
 // needsOpening reports whether a client would have been blocked without an opening.
 func needsOpening(c *past.Caller) bool {
 	return c.Verdict == api.VerdictAlert || c.Rule == "" || !c.Change.IsZero()
+}
+
+// hasRuleAtOtherTimes reports whether no policy was recorded for some calls of a client, although a rule admitted its other
+// calls to that port. Nothing shows that the client needed the opening then.
+func hasRuleAtOtherTimes(s *past.Service, c *past.Caller) bool {
+	isAdmitted := func(o *past.Caller) bool {
+		return o.Client == c.Client && o.Protocol == c.Protocol && o.Port == c.Port && !needsOpening(o)
+	}
+	return c.Rule == "" && c.Verdict != api.VerdictAlert && slices.ContainsFunc(s.Callers, isAdmitted)
 }
 
 // strangersOf returns the exposed clients, except those whose rule is known to be an ordinary one.

@@ -85,6 +85,25 @@ func TestOpeningsHideNoClient(t *testing.T) {
 			Periods: []past.Period{period(at(0, 0), at(10, 0), past.Open, "a rule admits any client")},
 			Callers: []*past.Caller{{Client: "shop/web", Mode: "enforce", Rule: "all", First: allowed, Last: allowed, Exposed: true}},
 		}, []string{"1 client got in meanwhile: shop/web", "shop/web kept a connection open"}},
+		"a client that has a rule once there is a policy": {past.Service{
+			Periods: []past.Period{period(at(0, 0), allowed, past.Open, "no policy selects it"), period(allowed, at(10, 0), past.Enforced, "")},
+			Callers: []*past.Caller{
+				{Client: "shop/web", Verdict: "allow", Mode: "learn", First: at(1, 0), Last: at(2, 0), Count: 2, Exposed: true},
+				{Client: "shop/web", Verdict: "allow", Mode: "enforce", Rule: "web", First: at(6, 0), Last: at(7, 0), Count: 2},
+			},
+		}, []string{"1 client got in meanwhile: shop/web"}},
+		"a client whose rule was removed": {past.Service{
+			Periods: []past.Period{period(at(0, 0), allowed, past.Enforced, ""), period(allowed, at(10, 0), past.Open, "mode alert blocks nothing")},
+			Callers: []*past.Caller{
+				{Client: "shop/web", Verdict: "allow", Mode: "enforce", Rule: "web", First: at(1, 0), Last: at(2, 0), Count: 2},
+				{Client: "shop/web", Verdict: "alert", Mode: "alert", First: at(6, 0), Last: at(7, 0), Count: 2, Exposed: true},
+			},
+		}, []string{"1 client got in only because of that: shop/web"}},
+		"an open period and a later change": {past.Service{
+			Periods: []past.Period{period(at(0, 0), at(1, 0), past.Open, "no policy selects it"), period(at(1, 0), at(10, 0), past.Enforced, "")},
+			Changes: []past.Change{{Time: allowed, Number: 3, Cause: "apply", Widened: []api.Widening{{Direction: "ingress", Peer: "shop/web", Ports: "TCP/80"}}}},
+			Callers: []*past.Caller{{Client: "shop/web", Mode: "enforce", Rule: "web", Change: allowed, Count: 2, Exposed: true}},
+		}, []string{"was open for 1m0s, and its policies were changed to allow more"}},
 	} {
 		got := openingsText(&c.service)
 		for _, want := range c.want {

@@ -63,11 +63,17 @@ func PrintPastExposure(v cli.View, r PastExposureResult) {
 
 // openText says how often and how long a service was open.
 func openText(s *pastService) string {
+	// A change that began no open period may have admitted clients too.
+	widened := ""
+	if slices.ContainsFunc(s.Openings, func(o opening) bool { return o.To.IsZero() }) {
+		widened = ", and its policies were changed to allow more"
+	}
+
 	switch {
 	case s.TimesOpen > 1:
-		return fmt.Sprintf("was open %d times, for %s in all", s.TimesOpen, lastingSeconds(s.OpenSeconds))
+		return fmt.Sprintf("was open %d times, for %s in all%s", s.TimesOpen, lastingSeconds(s.OpenSeconds), widened)
 	case s.TimesOpen == 1:
-		return "was open for " + lastingSeconds(s.OpenSeconds)
+		return "was open for " + lastingSeconds(s.OpenSeconds) + widened
 	case len(s.Changes) > 0:
 		return fmt.Sprintf("was not seen to be open, but %s allowed more", cli.Plural(len(s.Changes), "change", "changes"))
 	case s.EnforcedSeconds > 0:
@@ -119,7 +125,7 @@ func printOpening(v cli.View, o opening, at func(time.Time) string, node string)
 		case c.Count == 0:
 			text = "kept a connection open"
 		case c.AlsoAtOtherTimes:
-			text += " from " + at(c.First) + " to " + at(c.Last)
+			text += " in all from " + at(c.First) + " to " + at(c.Last) + ", which includes other periods"
 		case c.Estimated:
 			text = "connected about " + count.Of(c.Count, "time", "times")
 		}

@@ -89,7 +89,7 @@ func printSection(v cli.View, title, header string, rows [][]string) {
 }
 
 func callerRow(v cli.View, service string, c *past.Caller) []string {
-	through := cmp.Or(ruleText(v, c.Rule), "no rule")
+	through := cmp.Or(ruleText(v, c.Rule), "no recorded rule") // also for counted calls whose rules have changed since
 	if c.Verdict == api.VerdictAlert || c.Mode == "learn" {
 		through = "mode " + c.Mode
 	}
