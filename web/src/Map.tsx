@@ -5,8 +5,9 @@ import { useEffect, useLayoutEffect, useMemo, useRef, useState } from 'preact/ho
 import type { Edge } from './api';
 import { readable, zoomToFit } from './arrange';
 import { badges } from './cardSize';
+import { serversByState } from './denials';
 import type { Place, Point, Size } from './layout';
-import { isNamespace, partOf, stateOf, worst, type Card, type Group, type Line, type State } from './model';
+import { isNamespace, partOf, stateOf, type Card, type Group, type Line, type State } from './model';
 import { withOverlay } from './overlay';
 import type { Drawing } from './scene';
 import { maxLineWidth, placeSigns, type Sign } from './signs';
@@ -206,10 +207,10 @@ function CardButton({ card: c, place, alerts, breaks, denials, selected, faded, 
 
 /** Denials is the mark of a client whose denied calls have no lines. */
 function Denials({ edges }: { edges: Edge[] }) {
-  const state = edges.map(stateOf).reduce(worst);
-  const servers = count(new Set(edges.map((e) => e.server)).size, 'server');
-  const says = `Calls to ${servers}: ${marks[state].word}`;
-  return <span class={`badge bad denials ${state}`} role="img" title={says} aria-label={says}>{marks[state].sign} {servers}</span>;
+  const parts = serversByState(edges);
+  const says = parts.map(({ state, servers }) => `Calls to ${count(servers, 'server')}: ${marks[state].word}`).join('. ');
+  const shown = parts.map(({ state, servers }) => `${marks[state].sign} ${parts.length > 1 ? servers : count(servers, 'server')}`).join(', ');
+  return <span class={`badge bad denials ${parts[0].state}`} role="img" title={says} aria-label={says}>{shown}</span>;
 }
 
 /** switchedOn returns a line without its edges that the legend hides, unless those are all. */

@@ -9,7 +9,7 @@ import type { Live } from './live';
 import { useAnswer } from './live';
 import { ServiceLookups } from './Lookups';
 import { marks } from './Map';
-import { hostOf, stateOf } from './model';
+import { hostOf, sameCard, stateOf } from './model';
 import { ModeButtons, modes } from './Modes';
 import { Panel, Told } from './Panel';
 import { generated } from './Proposal';
@@ -35,9 +35,7 @@ export function ServicePanel({ node, live, actions, focus, onFocus }: Props) {
   const host = hostOf(node);
   const hosted = live.graph.nodes.filter((n) => n.hostNetwork && host !== undefined && n.nodes?.includes(host));
   const hosts = node.hostNetwork ? live.graph.nodes.filter((n) => node.nodes?.includes(hostOf(n) ?? '')) : [];
-  const dnsName = node.kind === 'world' ? edges.findLast((e) => e.server === name)?.names?.[0] : undefined;
-  const sameHost = dnsName === undefined ? [] : edges.filter((e) => e.names?.[0] === dnsName).map((e) => e.server);
-  const ends = new Set([name, ...sameHost, ...hosts.map((n) => n.name)]);
+  const ends = new Set([...sameCard(live.graph, node), ...hosts.map((n) => n.name)]);
   const alerts = live.alerts.toReversed().filter((a) => waits(a) && (a.client.service === name || a.details?.edges?.some((e) => e.server === name)));
   return (
     <Panel title={named(name)} kind={host !== undefined || node.kind === 'node' ? words.node : node.kind} onClose={actions.close}>
@@ -113,7 +111,7 @@ function Neighbours({ of, title, edges, end, actions }: { of: string; title: str
         {edges.map((e) => (
           <li key={e.client + e.server + port(e)}>
             <button onClick={() => actions.go({ at: 'edge', client: e.client, server: e.server })}>
-              <span>{namedAs(e.names?.[0], e[end])}{e[other] !== of && <span class="hint"> at {named(e[other])}</span>}</span>
+              <span>{end === 'client' ? named(e.client) : namedAs(e.names?.[0], e.server)}{e[other] !== of && <span class="hint"> at {named(e[other])}</span>}</span>
               <span class={'state ' + stateOf(e)}>
                 {port(e)} · {marks[stateOf(e)].word}
               </span>

@@ -127,6 +127,16 @@ const isSystem = (n: GraphNode) => Number(namespaceOf(n.name).endsWith('-system'
 /** hostOf is the cluster node that a graph node stands for, if any. */
 export const hostOf = (n: GraphNode) => (n.name.startsWith('node:') ? n.name.slice('node:'.length) : n.kind === 'world' ? n.nodes?.[0] : undefined);
 
+/** dnsNames returns the name by which each address outside was called. The last of the edges that has one decides. */
+const dnsNames = (edges: Edge[]) => new Map(edges.filter((e) => e.names?.length).map((e) => [e.server, e.names![0]]));
+
+/** sameCard returns the names of all addresses of a cluster node or of a peer outside, or else only that of the node. */
+export function sameCard(graph: Graph, node: GraphNode): string[] {
+  const names = dnsNames(graph.edges);
+  const key = (n: GraphNode) => (hostOf(n) === undefined ? (n.kind === 'world' && names.get(n.name)) || n.name : `node:${hostOf(n)}`);
+  return graph.nodes.filter((n) => key(n) === key(node)).map((n) => n.name);
+}
+
 /** withoutAcknowledged removes the blocked calls that were acknowledged, and the peers without workloads that have no others. */
 export function withoutAcknowledged(graph: Graph): Graph {
   const isOver = (e: Edge) => e.acknowledged && (e.verdict === 'deny' || !e.count);
@@ -162,8 +172,11 @@ export function picture(observed: Graph, view: View, whole = observed): Picture 
   for (const e of view.changed ?? []) shown?.add(e.client).add(e.server);
   const nodes = graph.nodes.filter((n) => shown?.has(n.name) ?? true);
   const hosts = new Set(nodes.map(hostOf).filter((name) => name !== undefined)).size;
-  const called = new Map(edges.map((e) => [e.server, e]));
-  const servers = nodes.filter((n) => n.kind !== 'service' && hostOf(n) === undefined && !shared.has(n.name) && called.has(n.name)).length;
+  const called = new Set(edges.map((e) => e.server));
+  const names = dnsNames([...allEdges, ...edges]);
+  const labelOf = (address: string) => namedAs(names.get(address), address);
+  const isServer = (n: GraphNode) => n.kind !== 'service' && hostOf(n) === undefined && !shared.has(n.name) && called.has(n.name);
+  const servers = new Set(nodes.filter(isServer).map((n) => labelOf(n.name))).size;
   const boxes = new Map<string, Group>();
   const cards = new Map<string, Card>();
   const cardOf = new Map<string, string>();
@@ -198,7 +211,7 @@ export function picture(observed: Graph, view: View, whole = observed): Picture 
 
   const onHosts = graph.nodes.filter((n) => n.hostNetwork).sort((a, b) => isSystem(a) - isSystem(b)); // applications first
   const callsIn = new Set(allEdges.map((e) => e.client));
-  const firstOf = new Map<string, string>(); // of the addresses that have the same name
+  const peers = new Map<string, string>(); // the cards of peers outside, by label
   for (const n of nodes) {
     const host = hostOf(n);
     if (n.hostNetwork) {
@@ -213,11 +226,16 @@ export function picture(observed: Graph, view: View, whole = observed): Picture 
     } else if (n.kind === 'service') add(namespaceOf(n.name), n.name, short(n.name), n);
     else if (shared.has(n.name)) add(undefined, n.name, n.kind === 'node' ? `own ${words.node}` : short(n.name), n);
     else if (callsIn.has(n.name) || called.has(n.name)) {
-      const label = namedAs(called.get(n.name)?.names?.[0], n.name);
-      if (!firstOf.has(label)) firstOf.set(label, n.name);
-      const id = firstOf.get(label)!;
-      cardOf.set(n.name, add(callsIn.has(id) ? undefined : outside, id, label, n).id);
+      const label = labelOf(n.name);
+      if (!peers.has(label)) peers.set(label, add(callsIn.has(n.name) ? undefined : outside, n.name, label, n).id);
+      cardOf.set(n.name, peers.get(label)!);
     }
+  }
+
+  // The card of a name also stands for its addresses that only whole has.
+  for (const address of names.keys()) {
+    const card = peers.get(labelOf(address));
+    if (card !== undefined && !called.has(address) && !cardOf.has(address)) cardOf.set(address, card);
   }
   return { cards: [...cards.values()], boxes: [...boxes.values()], ...lines(edges, cardOf, cards, shared, view), omitted: 0, cardOf };
 }
