@@ -89,6 +89,8 @@ func drawStory(seed uint64, platform string) (story, script) {
 		}
 		heeding := dice{rand.New(rand.NewPCG(seed, 15))}
 		g.heed(take, heeding)
+		losing := dice{rand.New(rand.NewPCG(seed, 16))}
+		take(g.losses(losing)...)
 
 		draws := drawsPerStory
 		if g.slow {
@@ -112,6 +114,7 @@ func drawStory(seed uint64, platform string) (story, script) {
 				}
 			}
 		}
+		take(g.losses(losing)...)
 		g.conclude(take)
 		take(g.lastQuarantine()...)
 		g.heedQuarantine(take, heeding)

@@ -13,6 +13,19 @@ func init() {
 	actions["lose"] = &action{name: "lose", args: "PROJECT label|annotation|policy|namespace", take: (*player).lose}
 }
 
+// losses sometimes draws removals of protection. It has dice of its own, so that it changes no other draw.
+func (g *generator) losses(d dice) []string {
+	if !g.kubernetes || g.team || g.folder {
+		return nil
+	}
+	var steps []string
+	for range d.IntN(3) {
+		g.met("lose")
+		steps = append(steps, "lose "+projects[0]+" "+d.pick("label", "annotation", "annotation", "policy", "policy", "namespace"))
+	}
+	return steps
+}
+
 // A lossAlert is an open alert of the kind unprotected.
 type lossAlert struct {
 	Reason  string
