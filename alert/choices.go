@@ -7,6 +7,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/internal/text/advice"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/program"
 )
 
 // This file fills [Details.Advice]. An alert is stored with the commands that its first event suggested. Those that decide
@@ -59,6 +60,9 @@ func (a *Alert) Choices() (choices [][]string) {
 	}
 
 	subjects := slices.Concat(edgeSubjects(edges), a.otherSubjects())
+	if slices.ContainsFunc(a.Details.Edges, Edge.OnlyProgram) { // deciding the other calls must not accept that program
+		subjects = slices.DeleteFunc(subjects, func(s string) bool { return s == program.Subject })
+	}
 	if a.Details.BeginsIncident {
 		subjects = append(subjects, clientPrefix+a.Client.Service)
 	}

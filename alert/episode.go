@@ -32,16 +32,22 @@ func (f *Folder) episodeLocked(a *Alert, now time.Time) string {
 		return ""
 	}
 	e := edgeOf(a)
+	alerts := f.connectionAlertsLocked(actor(a))
+	open := slices.DeleteFunc(slices.Clone(alerts), (*Alert).acknowledged)
+
 	var latest *Alert
-	for _, o := range f.connectionAlertsLocked(actor(a)) {
-		if slices.ContainsFunc(o.Details.Edges, e.continues) && !o.isOtherProgram(a) {
+	needsOwnAlert := false
+	for _, o := range alerts {
+		if o.hidesProgram(e) && len(open) < maxProgramAlerts && !o.Details.Muted.After(now) {
+			needsOwnAlert = true
+		} else if slices.ContainsFunc(o.Details.Edges, e.continues) && !o.isOtherProgram(a) {
 			return o.Details.Episode
 		}
 		if latest == nil || o.lastGrowth().After(latest.lastGrowth()) {
 			latest = o
 		}
 	}
-	growing := latest != nil && a.Last.Sub(latest.lastGrowth()) < episodeGap && !latest.settled()
+	growing := latest != nil && a.Last.Sub(latest.lastGrowth()) < episodeGap && !latest.settled() && !needsOwnAlert
 	switch {
 	case latest == nil && !f.isDealtWithLocked(idOf(actor(a)), now): // the client's alerts of other kinds have that ID
 		return ""

@@ -34,6 +34,9 @@ func (a *Alert) mergeEvent(o *Alert) {
 	if len(o.Details.Changes) > 0 {
 		d.Changes = o.Details.Changes
 	}
+	if isForeign(o.Client.Process) && !isForeign(a.Client.Process) && a.Client.Service == o.Client.Service {
+		a.Client = o.Client // the replica that runs the program
+	}
 	a.Client.Process = preferRunning(a.Client.Process, o.Client.Process)
 	if o.Details.Sweep {
 		d.Sweep = true

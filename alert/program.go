@@ -70,6 +70,16 @@ func (a *Alert) isOtherProgram(event *Alert) bool {
 	})
 }
 
+// maxProgramAlerts limits the open alerts of a client beyond which another program on the same call gets none of its own.
+const maxProgramAlerts = 8
+
+// hidesProgram reports whether the alert would not name the program of an edge, because it shows another for that call.
+func (a *Alert) hidesProgram(e Edge) bool {
+	return e.OnlyProgram() && slices.ContainsFunc(a.Details.Edges, func(o Edge) bool {
+		return e.same(o) && isForeign(o.Process) && o.Process.Command != e.Process.Command
+	})
+}
+
 // processName distinguishes the client process of an event from the others of its service.
 func (a *Alert) processName() string {
 	p := a.Client.Process

@@ -92,6 +92,55 @@ func TestDroppedProgramOnAllowedCall(t *testing.T) {
 	}
 }
 
+// The observer reports an open connection once, so an alert that kept only the first program would hide the second.
+func TestEachProgramOnACallIsNamed(t *testing.T) {
+	d := newDenials()
+	var want []string
+	for pid := range 2 * maxProgramAlerts {
+		c := allowedCall(t, d.now, "/tmp/"+string(rune('a'+pid)), 5432)
+		c.Process.PID, c.ProcessStarted = 10+pid, d.now
+		for range 2 {
+			d.Add(*new(Judge).Judge(c), policy.Egress)
+		}
+		d.now = d.now.Add(time.Minute)
+		d.Due()
+		want = append(want, c.Process.Command)
+	}
+
+	var got []string
+	for _, a := range d.List() {
+		got = append(got, a.Client.Process.Command)
+	}
+	if slices.Sort(got); !slices.Equal(got, want[:maxProgramAlerts]) {
+		t.Errorf("got alerts for %v, want %v", got, want[:maxProgramAlerts])
+	}
+}
+
+// A rollout makes a new call from web-1. Then a dropped program in web-2 makes a usual one.
+func TestHonestCallBesideDroppedProgram(t *testing.T) {
+	d := newDenials()
+	honest := allowedCall(t, d.now, "/bin/app", 6379)
+	honest.Process.NotInImage, honest.Known = "", false
+	honest.Decision.Egress.Isolated, honest.Decision.Ingress.Isolated = false, false
+	honest.ClientMode, honest.ServerMode = policy.AlertMode, policy.AlertMode
+	d.Add(*new(Judge).Judge(honest), policy.Egress)
+	d.now = d.now.Add(time.Minute)
+	d.Due()
+	dropped := allowedCall(t, d.now, "/tmp/x", 5432)
+	dropped.Client.Workload.Name = "web-2"
+	d.Add(*new(Judge).Judge(dropped), policy.Egress)
+	d.now = d.now.Add(time.Minute)
+	d.Due()
+
+	a := d.List()[0]
+	if !isForeign(a.Client.Process) || a.Client.Workload != "shop/web-2" {
+		t.Errorf("got the process %v in %s, want /tmp/x in shop/web-2", a.Client.Process, a.Client.Workload)
+	}
+	if got, want := a.firstChoice(), []string{"shop/db:TCP/6379"}; !slices.Equal(got, want) {
+		t.Errorf("the advised command allows %v, want only %v", got, want)
+	}
+}
+
 // A server on another node reports its denial without the program.
 func TestDroppedProgramThatItsServerDenies(t *testing.T) {
 	c := allowedCall(t, morning, "/tmp/x", 22)

@@ -121,7 +121,8 @@ func describeCalls(p cli.Platform, al *alert.Alert) *Calls {
 	case al.Kind == alert.NewEdge:
 		out.State = callsNew
 	}
-	out.AcceptsPrograms = out.State != callsAllowed && len(al.Details.Changes) > 0 && al.Client.Service != policy.NetworkWorld
+	offersPrograms := len(al.Details.Changes) > 0 && !slices.ContainsFunc(al.Details.Edges, alert.Edge.OnlyProgram) // see [alert.Alert.Choices]
+	out.AcceptsPrograms = out.State != callsAllowed && offersPrograms && al.Client.Service != policy.NetworkWorld
 
 	for _, e := range edges {
 		server := cmp.Or(e.Name, endName(p, e.Server))
