@@ -128,15 +128,23 @@ func (s suspect) describe(uid uint32) *flow.Process {
 func (f *Foreign) foreignIn(network string, end time.Duration) (out []suspect) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	results := map[file]string{} // the workers of a server share their program, and its mount implies their container
 	for _, pid := range f.inside[network] {
 		p := f.processes[pid]
 		exe, runs := statFile(unix.AT_FDCWD, fmt.Sprintf("/proc/%d/exe", pid))
 		if runs && exe != p.exe {
-			why := notInImage(pid, f.inside[network], end)
-			if threadTime() > end { // the examination may be incomplete, so the next search repeats it
-				break
+			why, known := results[exe]
+			if !known {
+				why = notInImage(pid, f.inside[network], end)
+				if threadTime() > end { // the examination may be incomplete, so the next search repeats it
+					break
+				}
 			}
 			p.exe, p.why = exe, why
+		}
+		// A process that ends during its examination yields "", which must not stand for the others.
+		if _, known := results[exe]; runs && !known && (p.why != "" || networkOf(pid) == network) {
+			results[exe] = p.why
 		}
 		if runs && p.why != "" {
 			out = append(out, suspect{pid, p.why})

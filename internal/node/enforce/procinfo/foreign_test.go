@@ -133,6 +133,25 @@ func TestForeignCallHidesNoOther(t *testing.T) {
 	}
 }
 
+// The program of the workers is not on an overlay, so that examining one of them reads all others.
+func TestManyWorkersHideNoProgram(t *testing.T) {
+	roottest.Need(t)
+	p := newPod(t)
+	for range 300 {
+		p.run("sleep", 0)
+	}
+	p.drop(1)
+
+	var f Foreign
+	for range 10 {
+		f.open = budget{} // as after the pause between checks
+		if len(f.OpenCalls([]string{p.path})[0]) > 0 {
+			return
+		}
+	}
+	t.Error("ten checks did not find the dropped program")
+}
+
 func TestStarted(t *testing.T) {
 	before := time.Now()
 	cmd := exec.Command("true")

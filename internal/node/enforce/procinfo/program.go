@@ -22,6 +22,7 @@ func notInImage(pid int, pids []int, end time.Duration) string {
 		return program.InMemory
 	}
 	exe, found := statFile(unix.AT_FDCWD, at+"exe")
+	at = outsideChroot(pid, pids, exe, end)
 	root, rootFound := statFile(unix.AT_FDCWD, at+"root")
 	if !found || !rootFound {
 		return ""
@@ -42,7 +43,7 @@ func notInImage(pid int, pids []int, end time.Duration) string {
 		return ""
 	case deleted && !mayBeShared:
 		return program.Deleted
-	case !isWritten(pid, pids, path, exe, root, end):
+	case !isWritten(at, pid, pids, path, exe, root, end):
 		return ""
 	case deleted:
 		return program.Deleted
@@ -50,14 +51,37 @@ func notInImage(pid int, pids []int, end time.Duration) string {
 	return program.Written
 }
 
+// outsideChroot returns the folder in /proc of a process that sees the mount of exe. That is the given one, unless it has
+// entered a chroot, which hides the mounts of its container.
+func outsideChroot(pid int, pids []int, exe file, end time.Duration) string {
+	own := fmt.Sprintf("/proc/%d/", pid)
+	sees := func(at string) bool {
+		return findMount(at+"mountinfo", func(m mount) bool { return m.id == exe.mount }) != mount{}
+	}
+	if sees(own) {
+		return own
+	}
+	mounts, _ := os.Readlink(own + "ns/mnt") // empty if the process has ended
+	for _, other := range pids {
+		if threadTime() > end {
+			break
+		}
+		at := fmt.Sprintf("/proc/%d/", other)
+		if link, err := os.Readlink(at + "ns/mnt"); err == nil && link == mounts && sees(at) {
+			return at
+		}
+	}
+	return own
+}
+
 // isWritten reports whether the executable of a process was written after its container started.
 //
 // The time of a file's last change of status is no evidence, because an entrypoint's chown sets it. The time of its last
 // modification is not enough, because tar, wget and "docker cp" keep an earlier one. The time of its birth covers those.
-func isWritten(pid int, pids []int, path string, exe, root file, end time.Duration) bool {
+func isWritten(at string, pid int, pids []int, path string, exe, root file, end time.Duration) bool {
 	var layers *overlay // nil unless the executable is on an overlay at the root
 	if exe.mount == root.mount {
-		layers = rootOverlay(fmt.Sprintf("/proc/%d/mountinfo", pid))
+		layers = rootOverlay(at + "mountinfo")
 	}
 
 	// The top layer is as old as the container, and keeps its files when the container is restarted.
