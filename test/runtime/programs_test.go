@@ -191,6 +191,35 @@ spec:
   - to: [{ipBlock: {cidr: 192.0.2.0/24}}]
 `
 
+// The image's own program had its session before Bulkhead was installed, so the service needs that call.
+func TestAdoptedCallIsNotHeld(t *testing.T) {
+	t.Parallel()
+	d := newDocker(t)
+	d.serveWorld(9997)
+	d.mustBulkhead("mode", "default/web", "learn")
+	d.stopDaemon()
+	d.docker("run", "-d", "--name", "web", "--label", "app=web", "bb:1", "/bin/sh", "-c", "sleep 1000 | nc 192.0.2.1 9997")
+	d.eventually("the session", func() error {
+		if sockets := d.docker("exec", "web", "cat", "/proc/net/tcp"); !strings.Contains(sockets, "010200C0:270D 01") {
+			return fmt.Errorf("sockets: %s", sockets)
+		}
+		return nil
+	})
+	d.startDaemon()
+	d.eventually("its adoption", func() error {
+		if out, _ := d.bulkhead("graph"); !strings.Contains(out, "TCP/9997") {
+			return fmt.Errorf("graph: %s", out)
+		}
+		return nil
+	})
+
+	// Only a process that starts a second after the call is known not to have made it.
+	d.docker("exec", "-d", "web", "sh", "-c", "sleep 1.5; cp /bin/busybox /tmp/; sleep 1000 | /tmp/busybox nc 192.0.2.1 9997")
+	if a := d.wantProgram("default/web", "written"); strings.Contains(a.Reason, "held") {
+		t.Errorf("got %q, want no hold of a call that the image's program made first", a.Reason)
+	}
+}
+
 func (d *docker) mustBulkhead(args ...string) {
 	d.t.Helper()
 	if out, ok := d.bulkhead(args...); !ok {

@@ -2,6 +2,7 @@ package observe
 
 import (
 	"context"
+	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/flow"
@@ -50,16 +51,18 @@ func (ob *Observer) findProcess(c *Call, l *Lesson) *flow.Process {
 // program does not replace the image's own, which needs the call.
 func (ob *Observer) openedBy(s flow.Sighting, p *flow.Process) {
 	for _, k := range append([]flow.Key{s.Key}, s.More...) {
-		if !isForeign(p) || !ob.hasProcess(k) {
+		if !isForeign(p) || !ob.isOwnCall(k, p) {
 			ob.Graph.OpenedBy(k, *p)
 		}
 	}
 	ob.markDirty()
 }
 
-func (ob *Observer) hasProcess(k flow.Key) bool {
-	e, _ := ob.Graph.Edge(k) // an unknown one has none
-	return e.Process.Command != ""
+// isOwnCall reports whether another process has made a call before p. That of an adopted connection is not looked up.
+func (ob *Observer) isOwnCall(k flow.Key, p *flow.Process) bool {
+	e, _ := ob.Graph.Edge(k)                                                           // an unknown one has no process
+	openBefore := e.Adopted && procinfo.Started(p.PID).After(e.First.Add(time.Second)) // the times of processes are coarse
+	return e.Process.Command != "" || openBefore
 }
 
 // findForeignCaller returns the process of a known and allowed call, if its program was not in the image. After learning, the
