@@ -129,6 +129,11 @@ func (c *command) servicesOf(actions ...string) (services []string) {
 	return services
 }
 
+// waitsForPort reports whether the answer about a published port has had no effect.
+func (c *command) waitsForPort() bool {
+	return slices.ContainsFunc(c.Waits, func(w wait) bool { return strings.HasPrefix(w.Answer, "published:") })
+}
+
 // hasMore reports whether a list has an element that another lacks.
 func hasMore(list, other []string) bool {
 	return slices.ContainsFunc(list, func(element string) bool { return !slices.Contains(other, element) })

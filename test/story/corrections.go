@@ -9,6 +9,18 @@ import (
 // docs/guides/upgrade.md is generated from it.
 var corrections = []*correction{
 	{
+		since: "v0.9.0", commands: "`protect`",
+		result: "The answer `nobody` for a published port is done although a managed API server may call that port. `protect` then exits with 0 instead of 4.",
+		explains: func(d difference) bool {
+			answers := d.in("protect") && d.current.isInKubernetes() && strings.Contains(d.current.flag("--answer"), "=nobody")
+			return answers && d.previous.waitsForPort() && !d.current.waitsForPort()
+		},
+	},
+	{
+		since: "v0.9.0", commands: "`alerts`",
+		result: "In a cluster of hosts, the `cause` of an outage has fractions of a second, so two changes within one second each name their own undo.",
+	},
+	{
 		since: "v0.9.0", commands: "previews, `protect`, `policy promote`, `exposure`",
 		result: "In Kubernetes, a missing node makes them incomplete only for [the services that it concerns](../reference/cluster.md#what-a-missing-node-holds-back). " +
 			"Each of those has its own consequence `incomplete`.",

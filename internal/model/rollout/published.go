@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/proposal"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/reasons"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
@@ -95,12 +96,18 @@ func (r *Run) checkVerdict(ctx context.Context, now *Facts, q api.Question, deny
 		switch {
 		case len(p.Obstacles) > 0:
 			r.Report.Waitf(q.ID, "the answer to %s has no effect yet: %s", r.Facts.question(q.ID), quoted(p.Obstacles[0]))
-		case slices.ContainsFunc(p.Effect.Changes, func(x api.PermissionChange) bool { return !x.Temporary }):
+		case slices.ContainsFunc(p.Effect.Changes, isAboutOutsideClients):
 			r.Report.Waitf(q.ID, "the answer to %s has no effect yet, because %s; to change that: %s",
 				r.Facts.question(q.ID), now.opposing(r.Facts.Words, q, deny), remedy)
 		}
 	}
 	return nil
+}
+
+// isAboutOutsideClients reports whether a change lasts, and affects the clients that the question about a port asks for. A
+// managed API server has an address of the world too, but its calls have rules of their own.
+func isAboutOutsideClients(x api.PermissionChange) bool {
+	return !x.Temporary && x.Peer != identity.APIServerName
 }
 
 // opposing names the rules that admit outside clients to the port of a question, or else those that deny them.
