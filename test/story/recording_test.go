@@ -3,6 +3,8 @@
 package story
 
 import (
+	"cmp"
+	"encoding/json"
 	"fmt"
 	"io/fs"
 	"maps"
@@ -139,7 +141,8 @@ func (r *recording) repeat(other *recording) script {
 	}
 }
 
-// followed returns a step that runs the command which the ith step has followed, with the other play's numbers of changes.
+// followed returns a step that runs the command which the ith step has followed, with the other play's numbers of changes
+// and IDs of outages.
 func (r *recording) followed(i int, other *recording) string {
 	typed := filter(r.outcomes[i].commands, func(c typedCommand) bool { return !isPreviewIn(r.outcomes[i], c) })
 	if len(typed) == 0 {
@@ -153,7 +156,34 @@ func (r *recording) followed(i int, other *recording) string {
 			words[k] = others[n]
 		}
 	}
+	for call, id := range r.outages(i) {
+		if k := slices.Index(words, id); k >= 0 {
+			words[k] = cmp.Or(other.outages(i)[call], id)
+		}
+	}
 	return "bulkhead " + strings.Join(words, " ")
+}
+
+// outages returns, by their call, the IDs of the alerts about a change that were last listed before the ith step. Such an ID
+// depends on the time of the change.
+func (r *recording) outages(i int) map[string]string {
+	ids := map[string]string{}
+	for _, o := range r.outcomes[:min(i, len(r.outcomes))] {
+		for _, c := range o.commands {
+			var list []json.RawMessage
+			_ = json.Unmarshal([]byte(c.stdout), &list) // other output has no alerts
+			for _, raw := range list {
+				var a struct {
+					ID      string
+					Details struct{ Cause string }
+				}
+				if json.Unmarshal(raw, &a) == nil && a.Details.Cause != "" {
+					ids[alert{text: string(raw)}.call()] = a.ID
+				}
+			}
+		}
+	}
+	return ids
 }
 
 func isPreviewIn(o outcome, c typedCommand) bool {
