@@ -138,6 +138,17 @@ func IsNamedByLabels(service string, l Labels) bool {
 	return named || managed || HasLabelValue(service, l)
 }
 
+// Standalone returns labels that give a container of no project a service of its own, for the case that a project has the
+// service that it would join. A label that chooses the service still does.
+func Standalone(service string, l Labels, order []string) Labels {
+	if Configured(l, order) != "" {
+		return l
+	}
+	out := Labels{ServiceNameLabel: LabelValue("standalone-" + service)}
+	maps.Copy(out, l)
+	return out
+}
+
 // WithLasting adds labels that identify a container whose name changes with each run, unless its own labels determine its
 // service. The last arguments are the results of [Container.NomadLabels] and [Container.UnnamedImage].
 func WithLasting(service string, l, nomad Labels, unnamedImage string) Labels {

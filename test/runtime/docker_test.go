@@ -167,7 +167,8 @@ func (d *docker) firstPackets(t *testing.T) {
 	d.wantGone("default/bad")
 }
 
-// projects checks the names of short jobs: two projects whose service names would be equal, and a container without labels.
+// projects checks the names of short jobs: two projects whose service names would be equal, and containers without labels,
+// of which two are named like the service of a project.
 func (d *docker) projects(t *testing.T) {
 	const call = "echo job | nc -w 1 192.0.2.1 9999"
 	if _, err := d.api.SetMode(t.Context(), api.ServiceMode{Service: "*", Mode: "learn"}); err != nil {
@@ -176,11 +177,18 @@ func (d *docker) projects(t *testing.T) {
 	for _, names := range [][2]string{{"a-b", "c"}, {"a", "b-c"}} {
 		d.docker("run", "--rm", "--label", "com.docker.compose.project="+names[0], "--label", "com.docker.compose.service="+names[1], "bb:1", "/bin/sh", "-c", call)
 	}
-	d.docker("run", "--rm", "--name", "wiki", "bb:1", "/bin/sh", "-c", call)
-	for scope, want := range map[string][]string{"a-b": {"a-b-c"}, "a": {"a.b-c"}, "default": {"a-b-c", "a.b-c", "wiki"}} {
+	for _, name := range []string{"wiki", "a-b-c"} {
+		d.docker("run", "--rm", "--name", name, "bb:1", "/bin/sh", "-c", call)
+	}
+	d.docker("run", "-d", "--name", "x-y", "bb:1", "/bin/sleep", "1000")
+	d.docker("run", "--rm", "--label", "com.docker.compose.project=x", "--label", "com.docker.compose.service=y", "bb:1", "/bin/sh", "-c", call)
+	d.docker("rm", "-f", "x-y")
+
+	all := []string{"a-b-c", "a.b-c", "wiki", "standalone-a-b-c", "x.y"}
+	for scope, want := range map[string][]string{"a-b": {"a-b-c"}, "a": {"a.b-c"}, "x": {"x.y"}, "default": all} {
 		d.eventually("the policies of "+scope, func() error {
 			text, err := d.api.Generate(t.Context(), scope, "", "native")
-			for _, name := range []string{"a-b-c", "a.b-c", "wiki"} {
+			for _, name := range all {
 				if strings.Contains(text, "{name: "+name+",") != slices.Contains(want, name) {
 					return fmt.Errorf("want %v, got %s (%v)", want, text, err)
 				}

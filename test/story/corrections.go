@@ -9,6 +9,11 @@ import (
 // docs/guides/upgrade.md is generated from it.
 var corrections = []*correction{
 	{
+		since: "v0.9.0", commands: "names of services",
+		result: "A new container of no project that is named like a project's service gets [a service of its own](../reference/engines.md#compose-and-swarm). " +
+			"To keep it in that service, give it the label `bulkhead.dev/service-name`.",
+	},
+	{
 		since: "v0.9.0", commands: "`protect`",
 		result: "The answer `nobody` for a published port is done although a managed API server may call that port. `protect` then exits with 0 instead of 4.",
 		explains: func(d difference) bool {

@@ -63,7 +63,7 @@ func (q Quarantine) covers(s start) bool {
 	}
 
 	// The daemon may know the labels or the owner of a container whose request lacks them. Its name has to stand for those.
-	if !s.complete && (slices.Contains(q.Containers, s.Name) || q.isServiceOf(naming.Container{Name: s.Name})) {
+	if !s.complete && (slices.Contains(q.Containers, s.Name) || naming.Service(s.Name, naming.Owner{}, nil, nil) == q.Name) {
 		return true
 	}
 
@@ -82,7 +82,9 @@ func (q Quarantine) isServiceOf(c naming.Container) bool {
 	plain := naming.Service(c.Name, naming.Owner{}, labels, q.LabelOrder)
 	project := naming.Project(labels)
 	if project == "" {
-		return plain == q.Name
+		// If a project has the name, the container gets another one.
+		apart := naming.Service(c.Name, naming.Owner{}, naming.Standalone(plain, labels, q.LabelOrder), q.LabelOrder)
+		return apart == q.Name || plain == q.Name && q.Project == ""
 	}
 
 	// Of two projects that derive the same name, the later one has a qualified name.

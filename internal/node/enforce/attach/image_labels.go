@@ -34,8 +34,10 @@ func (h *Handler) labelContainer(r *store.Workload, found runtimes.Found) {
 			}
 		}
 	}
+
+	r.RuntimeLabels = h.apartFromProjects(r.Namespace, r.Name, r.RuntimeLabels)
 	if !found.ImagePending {
-		h.imageNames.noteOwn(own, r.Name, found)
+		h.imageNames.noteOwn(h.serviceOf(r.Namespace, r.Name, r.RuntimeLabels), r.Name, found)
 	}
 }
 

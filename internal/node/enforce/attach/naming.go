@@ -2,6 +2,7 @@ package attach
 
 import (
 	"maps"
+	"slices"
 	"sync"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
@@ -69,8 +70,30 @@ func (c *projectClaims) claim(service identity.Service, project string) (owner s
 	return project
 }
 
+// owner returns the project that has claimed a service name, or "".
+func (c *projectClaims) owner(service identity.Service) string {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.byService[service]
+}
+
+// apartFromProjects keeps a container of no project out of a project's service. Compose names the image of shop/api
+// "shop-api", so a container that runs it by hand often gets the stored name of that service. Its calls would then be
+// learned as those of the service.
+func (h *Handler) apartFromProjects(namespace, name string, labels identity.Labels) identity.Labels {
+	if directory.Project(labels) != "" {
+		return labels
+	}
+	service := h.serviceOf(namespace, name, labels)
+	if directory.ProjectOf(h.index.View(), service) == "" && h.projects.owner(service) == "" {
+		return labels
+	}
+	return naming.Standalone(service.Name, labels, h.cfg.LabelOrder)
+}
+
 // withDistinctService keeps apart services of different projects that would have the same name, such as service "c" of
 // project "a-b" and service "b-c" of project "a". The first one keeps the name, and later ones get a qualified name.
+// So does one whose name belongs to a running container of no project.
 func (h *Handler) withDistinctService(namespace, name string, labels identity.Labels) identity.Labels {
 	project := directory.Project(labels)
 	if project == "" {
@@ -87,6 +110,12 @@ func (h *Handler) withDistinctService(namespace, name string, labels identity.La
 		return qualified
 	}
 	owner := directory.ProjectOf(view, plain)
+	isStandalone := func(w *identity.Workload) bool {
+		return w.Service == plain && w.Name != name && w.IsRunning() && w.Labels[nameLabel] != ""
+	}
+	if owner == "" && slices.ContainsFunc(view.WithServiceLabel(identity.LabelValue(plain.Name)), isStandalone) {
+		return qualified
+	}
 	if owner == "" {
 		owner = h.projects.claim(plain, project)
 	}
