@@ -113,7 +113,7 @@ func (a *Alert) adviseDecisions() {
 	}
 
 	// The calls of an outage have worked before, so they are not offered for denial.
-	mayDeny := a.allowable() && !a.isOutage() && a.remedy.obstacle == "" && (r.block || r.show || a.Fix != "")
+	mayDeny := a.allowable() && !a.isOutage() && a.obstacle() == "" && (r.block || r.show || a.Fix != "")
 	for _, subjects := range a.Choices() {
 		shown, calls := a.shownSubjects(subjects), a.callsOf(subjects)
 		allow := advice.Advice{Command: command.AllowAlert(a.ID, shown...).String(), Purpose: advice.Allow, Calls: calls}

@@ -44,6 +44,7 @@ func (a *Alert) mergeEvent(o *Alert) {
 		a.Advice = o.Advice
 		d.Advice = o.Details.Advice
 	}
+	d.ByNodeRule = d.ByNodeRule || o.Details.ByNodeRule
 	d.Version = cmp.Or(o.Details.Version, d.Version)
 }
 

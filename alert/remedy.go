@@ -81,7 +81,7 @@ func (a *Alert) currentRemedy() remedy {
 	}
 	edges := a.Details.Edges
 	currentEdges := len(a.Details.offered())
-	obstacle := a.remedy.obstacle
+	obstacle := a.obstacle()
 	block := !a.isOutage() && obstacle == ""
 	fix := cmp.Or(a.Fix, legacyFix(a.Advice))
 	anyRuled := slices.ContainsFunc(a.Details.current(), func(e Edge) bool { return e.DeniedByRule })

@@ -54,11 +54,12 @@ func TestListDescribesChangesLocally(t *testing.T) {
 func TestSeveralEdgesKeepTheObstacleToDenial(t *testing.T) {
 	first, second := sample("node", "shop/web", 80), sample("node", "shop/web", 81)
 	for _, a := range []*Alert{&first, &second} {
-		a.setRemedy(remedy{obstacle: "the node is open", intro: "if this is expected: ", allow: true})
+		a.Details = &Details{ByNodeRule: true}
+		a.setRemedy(remedy{obstacle: a.obstacle(), intro: "if this is expected: ", allow: true})
 	}
 
 	got := newTestFolder().see(3*time.Second, first, second)
-	want := "the node is open; if these are expected: bulkhead allow " + idOf("node") + " shop/web:TCP/80 shop/web:TCP/81"
+	want := first.obstacle() + "; if these are expected: bulkhead allow " + idOf("node") + " shop/web:TCP/80 shop/web:TCP/81"
 	if len(got) != 1 || got[0].Advice != want || len(got[0].Details.Commands) != 1 {
 		t.Errorf("got %+v, want one alert with the advice %q and only that command", got, want)
 	}

@@ -1,6 +1,7 @@
 package alert
 
 import (
+	"cmp"
 	"fmt"
 
 	"github.com/bulkhead-firewall/bulkhead/internal/directory"
@@ -33,7 +34,16 @@ func nodeCall(c *Case) Alert {
 	}
 	a.Reason = fmt.Sprintf("%s called %s, a port that is neither learned nor a declared probe; allowNode let it through",
 		client, a.target(keyOfCase(c)))
-	obstacle := "policies apply to the " + node + " only after the step protect --close-node"
-	a.setRemedy(remedy{obstacle: obstacle, intro: "if this is expected: ", allow: true})
+	a.Details = cmp.Or(a.Details, &Details{})
+	a.Details.ByNodeRule = true
+	a.setRemedy(remedy{obstacle: a.obstacle(), intro: "if this is expected: ", allow: true})
 	return a
+}
+
+// obstacle returns why "bulkhead deny" cannot stop the calls of an alert, or "".
+func (a *Alert) obstacle() string {
+	if !a.Details.ByNodeRule {
+		return ""
+	}
+	return "policies apply to the " + a.choose("node", directory.Host) + " only after the step protect --close-node"
 }

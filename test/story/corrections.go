@@ -9,6 +9,23 @@ import (
 // docs/guides/upgrade.md is generated from it.
 var corrections = []*correction{
 	{
+		since: "v0.9.0", commands: "`alerts`",
+		result: "An alert about a node's calls to its own workloads no longer advises `deny` after the daemon has restarted. That command was refused.",
+		explains: func(d difference) bool {
+			want, _ := d.texts()
+			lacksDeny := strings.HasSuffix(d.subject, ".details.commands[]") && d.got == nil && strings.Contains(want, "bulkhead deny ")
+			return lacksDeny && strings.Contains(d.current.stdout, `"byNodeRule"`)
+		},
+	},
+	{
+		since: "v0.9.0", commands: "`protect`",
+		result: "The run that begins to try narrower rules for a service does not check whether it could be enforced. Calls that would break are listed by the next run.",
+		explains: func(d difference) bool {
+			lacksBlockers := d.subject == ".services[].blockers" && d.got == nil && strings.Contains(string(toJSON(d.want)), `"risk":"breaks"`)
+			return d.in("protect") && lacksBlockers && len(d.current.servicesOf("try-narrow")) > 0
+		},
+	},
+	{
 		since: "v0.9.0", commands: "names of services",
 		result: "A new container of no project that is named like a project's service gets [a service of its own](../reference/engines.md#compose-and-swarm). " +
 			"To keep it in that service, give it the label `bulkhead.dev/service-name`.",
