@@ -168,7 +168,7 @@ func printRestarts(v cli.View, page *paragraphs, s Summary) {
 	}
 	if len(s.Restarts) > 0 {
 		page.end()
-		v.Prose("Wait for the next deployment, or restart %s, but %s.", others, s.RestartCost)
+		v.Prose("Wait for the next deployment, or restart %s. Note that %s.", others, s.RestartCost)
 	}
 	for _, g := range s.Restarts {
 		if g.Downtime {

@@ -68,7 +68,7 @@ func TestRestartsArePrintedTogether(t *testing.T) {
 waiting  default/a, default/b, default/c: the start was not seen
   to accept the risk: bulkhead protect -A --accept start
 
-Wait for the next deployment, or restart them, but a restart in place ends open connections, and keeps the files, so calls of a first start stay unseen until you recreate the container.
+Wait for the next deployment, or restart them. Note that a restart in place ends open connections, and keeps the files, so calls of a first start stay unseen until you recreate the container.
 With downtime:
   run: docker restart a-1 && docker restart b-1 && docker restart c-1
 `
