@@ -123,7 +123,7 @@ func (d *Daemon) work(ctx context.Context, socket *server.Server, watchdog *watc
 		background.Go(func() { heaplimit.ReleaseUnused(backgroundCtx) })
 		err = routine.Group(ctx, socket.Run, n.Host.Run, n.Desired.Run, n.Dataplane.Run, n.Attach.Run,
 			n.Shadows.Run, n.Alerting.RunResponses, n.Inventory.Run, n.Cluster.Run, n.Publisher.Run,
-			n.PolicyStatus.Run, n.Webhook.Run, n.Outage.Run, n.Unprotected.Run, n.Lives.Run, n.Alerting.RunModeResponses)
+			n.PolicyStatus.Run, n.Webhook.Run, n.Outage.Run, n.Unprotected.Run, n.RemovedNodes.Run, n.Alerting.RunModeResponses)
 	}
 
 	n.Health.SetUnready("the daemon is stopping; rules stay active")

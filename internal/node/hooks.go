@@ -70,10 +70,10 @@ func (n *Node) connectFlows(e env.Env) {
 
 		KnowsPods:    n.Kubernetes.KnowsPods,
 		Announced:    n.Cluster.ServicesOf,
-		LastServices: n.Lives.LastServices,
+		LastServices: n.RemovedNodes.LastServices,
 	})
 	n.History.Connect(record.Hooks{
-		Rules: n.Dataplane.Confirmed, Open: n.Attach.OpenRecords, Identify: n.Observer.OpenCalls, HasElder: n.Lives.HasElder,
+		Rules: n.Dataplane.Confirmed, Open: n.Attach.OpenRecords, Identify: n.Observer.OpenCalls, HasElder: n.RemovedNodes.HasElder,
 	})
 	n.Setup.Connect(netsetup.Hooks{IsNew: n.Observer.IsNew, TeachesItself: n.Observer.TeachesItself})
 	n.Alerting.Connect(alerting.Hooks{ApplyJudged: n.Query.ApplyJudged, Sinks: []alert.Sink{n.Kubernetes}, StateSince: n.Cluster.StateSince})

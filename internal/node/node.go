@@ -33,9 +33,9 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/node/features/publish"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/features/shadow"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/features/tracing"
-	"github.com/bulkhead-firewall/bulkhead/internal/node/learn/lives"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/learn/observe"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/learn/record"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/learn/removednodes"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/auditing"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/config"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/env"
@@ -69,7 +69,7 @@ type Node struct {
 	Protection   *protection.Survey
 	Attach       *attach.Handler
 	History      *record.Recorder
-	Lives        *lives.Tracker
+	RemovedNodes *removednodes.Tracker
 	Observer     *observe.Observer
 	Shadows      *shadow.Tracker
 	Alerting     *alerting.Manager
@@ -119,7 +119,7 @@ func (n *Node) create(e env.Env) {
 
 	// These observe traffic, Kubernetes and the other nodes.
 	n.History = record.New(e, n.Desired)
-	n.Lives = lives.New(e, n.History)
+	n.RemovedNodes = removednodes.New(e, n.History)
 	n.Observer = observe.New(e, n.Desired, n.Setup, n.Dataplane)
 	n.Shadows = shadow.New(e, n.Desired, n.Dataplane, n.Observer)
 	n.Alerting = alerting.New(e, n.Alerts, n.Delivery, n.Desired, n.Setup, n.Dataplane, n.Observer)
@@ -141,7 +141,7 @@ func (n *Node) create(e env.Env) {
 		Env: e, Pipeline: n.Alerts, Delivery: n.Delivery, Desired: n.Desired, Dataplane: n.Dataplane, Attach: n.Attach, Observer: n.Observer,
 		Shadows: n.Shadows, Alerting: n.Alerting, Kubernetes: n.Kubernetes, Cluster: n.Cluster, HTTP: n.HTTP, Protection: n.Protection,
 		Inventory: n.Inventory, History: n.History, Outage: n.Outage,
-		Lives: n.Lives, HistoryStore: historystore.New(e), Host: n.Host,
+		RemovedNodes: n.RemovedNodes, HistoryStore: historystore.New(e), Host: n.Host,
 	})
 	n.PolicyStatus = policystatus.New(e, n.Desired, n.Protection, n.Shadows, n.Kubernetes)
 	n.Webhook = webhook.New(e, n.Desired, n.Kubernetes, n.HTTP, n.Query)
@@ -195,7 +195,7 @@ func (n *Node) Restore() error {
 	}
 	n.Desired.RestorePending()
 	n.Setup.Restore()
-	n.Lives.Restore()
+	n.RemovedNodes.Restore()
 	n.Shadows.Restore()
 	n.Observer.Restore()
 	n.Attach.RestoreImageNames()

@@ -38,7 +38,7 @@ var sameEvent = map[string]string{
 	"internal/firewall/nodefilter.proxyWait": "a proxy's connection does not name the client for which it was opened",
 
 	"internal/model/past.spread":        "each node records and numbers a change by itself",
-	"internal/model/resolve.lingering":  "a packet does not tell whether it comes from a pod that has ended",
+	"internal/model/resolve.Lingering":  "a packet does not tell whether it comes from a pod that has ended",
 	"internal/model/rollout.sweepSlack": "an edge does not name the sweep that it is part of",
 
 	"internal/node/detect/alerting.oneChange":                "Kubernetes has no transaction for the policies of a chart",
@@ -51,9 +51,8 @@ var sameEvent = map[string]string{
 	"internal/node/enforce/dataplane/tamper.linkWait":        "the kernel reports the two ends of a veth separately",
 
 	"internal/node/learn/learned/archive.oneRun": "edges do not record the runs of their services",
-	"internal/node/learn/lives.sameLife":         "until its daemon answers, only the name of a node is known",
+	"internal/node/learn/removednodes.sameLife":  "until its daemon answers, only the name of a node is known",
 	"internal/node/learn/observe.inFlight":       "a request from before the rules of a workload has no record",
-	"internal/node/learn/observe.lingering":      "a packet does not tell whether it comes from a pod that has ended",
 	"internal/node/learn/record.sameGap":         "losses are reported one by one, and nothing marks the end of an overload",
 
 	"internal/node/share/cluster.legacyGather":   "an earlier release sends the keys of a change separately, and may send their list last",

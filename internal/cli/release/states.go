@@ -146,7 +146,7 @@ func (s state) withPolicies(policies []policy.Policy) (*state, error) {
 		return nil, err
 	}
 	s.all = set
-	s.set = effect.Lasting(set)
+	s.set = effect.Permanent(set)
 	return &s, nil
 }
 

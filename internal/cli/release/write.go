@@ -80,7 +80,7 @@ func (c *checker) planOpenEnds(all []dependency) {
 // written returns the state after the release, with the rules that are planned so far.
 func (c *checker) written() *state {
 	s := *c.after
-	s.set = effect.Lasting(c.writer.Result())
+	s.set = effect.Permanent(c.writer.Result())
 	return &s
 }
 

@@ -20,7 +20,7 @@ import (
 // AcceptedCalls returns the calls that a user has allowed, and that only their rules record: "allow" makes no edge for a
 // name, or if both ends are isolated. They belong in [Evidence.Planned]. A call has one port, and one service or name at each end.
 func AcceptedCalls(current *state.State, hasEdge func(flow.Key) bool) (out []flow.Edge) {
-	world := current.WithoutQuarantines().Lasting().BriefWorld()
+	world := current.WithoutQuarantines().Permanent().BriefWorld()
 	visited := map[flow.Key]bool{}
 	for _, p := range current.Policies.Set.Policies() {
 		for _, key := range acceptedIn(current.View, p) {

@@ -34,7 +34,7 @@ func Keeps(view *identity.View, base, changed, merged *policy.Set) bool {
 // that takes many, or if a part of the difference is not a call that they can name.
 func Commands(view *identity.View, before, after *policy.Set) (out []string) {
 	u := effect.NewUniverse(view, before, after)
-	for c := range u.Changes(effect.Lasting(before), effect.Lasting(after)) {
+	for c := range u.Changes(effect.Permanent(before), effect.Permanent(after)) {
 		if c.Subject.Kind == effect.Labelled || c.Peer.Kind == effect.Labelled {
 			continue // the commands for a service cover the future pods with its labels
 		}

@@ -103,7 +103,7 @@ type CalledName struct {
 // BlockedNames returns the names to which policy denies every recorded call of a client. Their lookups are no reason to
 // list them: an attacker's name would keep the way out that the list is meant to close.
 func BlockedNames(current *state.State, edges []flow.Edge) map[CalledName]bool {
-	world := current.WithoutQuarantines().Lasting().World()
+	world := current.WithoutQuarantines().Permanent().World()
 	blocked := map[CalledName]bool{}
 	for i := range edges {
 		e := &edges[i]

@@ -78,7 +78,7 @@ func (b *Builder) origins(client *identity.Workload, pattern string) (out []orig
 
 // allowedOrigins returns the origins that a client with restricted lookups may look up after the edits so far.
 func (b *Builder) allowedOrigins(client *identity.Workload, pattern string) (out []origin) {
-	rules := effect.Lasting(b.Writer.Result()).LookupsIn(b.Writer.View, client)
+	rules := effect.Permanent(b.Writer.Result()).LookupsIn(b.Writer.View, client)
 	if !rules.Restricted() || pattern == policy.EveryName {
 		return nil
 	}

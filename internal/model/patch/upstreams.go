@@ -20,7 +20,7 @@ func UpstreamsWithoutRule(view *identity.View, edges []flow.Edge, evaluate upstr
 
 // keepUpstreams adds the rules that a DNS server lacks for its upstreams.
 func (b *Builder) keepUpstreams(service string) {
-	s := b.source.State.WithoutQuarantines().Lasting()
+	s := b.source.State.WithoutQuarantines().Permanent()
 	for _, c := range upstream.WithoutRule(s.View, b.source.Edges, s.World().Judge) {
 		if c.Client.String() == service {
 			c.Comment = reasons.UpstreamText

@@ -9,8 +9,8 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/identity"
 )
 
-// lingering is how long a pod may keep sending and answering after it was reported as ended.
-const lingering = 30 * time.Second
+// Lingering is how long a pod may keep sending and answering after it was reported as ended.
+const Lingering = 30 * time.Second
 
 // IsPodAddress reports whether a workload has an address, or a node keeps it for its pods. Such an address passes from
 // one service to another.
@@ -43,5 +43,5 @@ func WasUsedByPod(e *flow.Edge) bool {
 
 // PodHadSince reports whether a pod is known to have had an address at any time from since until now.
 func PodHadSince(history *identity.Index, a netip.Addr, since, now time.Time) bool {
-	return a.IsValid() && history.NameWithin(a, since.Add(-lingering), now).Kind == identity.Pod
+	return a.IsValid() && history.NameWithin(a, since.Add(-Lingering), now).Kind == identity.Pod
 }

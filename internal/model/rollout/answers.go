@@ -149,7 +149,7 @@ func (r *Run) accountForAnswers() {
 	pending := r.pendingAnswers()
 	for _, id := range slices.Sorted(maps.Keys(pending)) {
 		services := []string{proposal.ServiceOf(id)}
-		if i := slices.IndexFunc(r.wide, func(w *wideness) bool { return w.ID == id }); i >= 0 {
+		if i := slices.IndexFunc(r.wide, func(w *excessQuestion) bool { return w.ID == id }); i >= 0 {
 			services = r.wide[i].services
 		}
 		hasStep := slices.ContainsFunc(r.Report.Steps, func(s *Step) bool { return intersect(s.Services, services) })

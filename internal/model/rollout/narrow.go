@@ -16,7 +16,7 @@ import (
 
 // planNarrowing returns the step that tries narrower policies as shadows. With files, the review of the commit takes the
 // place of the shadows.
-func (r *Run) planNarrowing(ctx context.Context, list []*wideness) (plan Plan, err error) {
+func (r *Run) planNarrowing(ctx context.Context, list []*excessQuestion) (plan Plan, err error) {
 	groups := dependent(list)
 	intents := make([]api.Rework, len(groups))
 	rules := make([][]api.ProposedRule, len(groups))
@@ -64,8 +64,8 @@ func (r *Run) planNarrowing(ctx context.Context, list []*wideness) (plan Plan, e
 
 // withinFolder removes the policies that are not in the output directory from a group that also has an open direction. A new
 // policy can isolate that direction, although only their owner can narrow those policies.
-func (r *Run) withinFolder(ctx context.Context, plan *Plan, group []*wideness) (out []*wideness) {
-	if r.Opts.Out == "" || !slices.ContainsFunc(group, func(w *wideness) bool { return len(w.open) > 0 }) {
+func (r *Run) withinFolder(ctx context.Context, plan *Plan, group []*excessQuestion) (out []*excessQuestion) {
+	if r.Opts.Out == "" || !slices.ContainsFunc(group, func(w *excessQuestion) bool { return len(w.open) > 0 }) {
 		return group
 	}
 	for _, w := range group {
@@ -87,11 +87,11 @@ func (r *Run) withinFolder(ctx context.Context, plan *Plan, group []*wideness) (
 }
 
 // dependent groups the questions that have a service in common. Each group is tried and promoted by itself.
-func dependent(list []*wideness) (groups [][]*wideness) {
+func dependent(list []*excessQuestion) (groups [][]*excessQuestion) {
 	for _, w := range list {
-		joined := []*wideness{w}
-		groups = slices.DeleteFunc(groups, func(group []*wideness) bool {
-			related := slices.ContainsFunc(group, func(other *wideness) bool { return intersect(w.services, other.services) })
+		joined := []*excessQuestion{w}
+		groups = slices.DeleteFunc(groups, func(group []*excessQuestion) bool {
+			related := slices.ContainsFunc(group, func(other *excessQuestion) bool { return intersect(w.services, other.services) })
 			if related {
 				joined = slices.Concat(group, joined)
 			}
@@ -107,7 +107,7 @@ func intersect(a, b []string) bool {
 }
 
 // addNarrowed adds a question to the step that narrows its policies, or says why the writer has made no edit for it.
-func (r *Run) addNarrowed(plan *Plan, step *Step, w *wideness, result reworked) {
+func (r *Run) addNarrowed(plan *Plan, step *Step, w *excessQuestion, result reworked) {
 	switch {
 	case result.Obstacle != "":
 		plan.Waitf(w.ID, "the answer to %s cannot be applied: %s", r.Facts.question(w.ID), result.Obstacle)
@@ -129,7 +129,7 @@ func (r *Run) addNarrowed(plan *Plan, step *Step, w *wideness, result reworked) 
 
 // narrowing returns the intent that removes the wide parts of some questions, and gives their services the generated
 // rules for the ports on which they lose permissions. It also returns the reasons for those rules.
-func (r *Run) narrowing(ctx context.Context, group []*wideness) (intent api.Rework, rules []api.ProposedRule, err error) {
+func (r *Run) narrowing(ctx context.Context, group []*excessQuestion) (intent api.Rework, rules []api.ProposedRule, err error) {
 	lost := map[string][]reasons.Permission{} // by service
 	for _, w := range group {
 		var removed []reasons.Permission

@@ -55,7 +55,7 @@ func (r *Run) narrowTrials() (out []*narrowTrial) {
 
 // choiceFor returns the choice for a question that a trial tries, or "". A policy also has a shadow if it only receives
 // the replacements for the rules of another.
-func (t *narrowTrial) choiceFor(w *wideness) string {
+func (t *narrowTrial) choiceFor(w *excessQuestion) string {
 	for _, shadow := range t.shadows {
 		for _, x := range w.policies {
 			switch {

@@ -64,8 +64,8 @@ type Run struct {
 	proposals map[proposalKey]api.Proposal
 	exposure  api.Exposure
 	exposures map[string]*api.ServiceExposure // by service
-	wide      []*wideness                     // the answered questions about excess that can have a step
-	undecided []*wideness                     // the open ones
+	wide      []*excessQuestion               // the answered questions about excess that can have a step
+	undecided []*excessQuestion               // the open ones
 	trials    []*narrowTrial
 
 	given         proposal.Answers    // the answers before any call of [Run.SetAnswers]

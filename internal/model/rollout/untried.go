@@ -45,7 +45,7 @@ func (r *Run) servicesToNarrow(ctx context.Context) ([]string, error) {
 	if r.Opts.Out != "" { // files have no shadows
 		return nil, nil
 	}
-	narrowed := slices.DeleteFunc(slices.Clone(r.wide), func(w *wideness) bool { return w.Answer == exposure.Keep })
+	narrowed := slices.DeleteFunc(slices.Clone(r.wide), func(w *excessQuestion) bool { return w.Answer == exposure.Keep })
 	plan, err := r.planNarrowing(ctx, narrowed)
 	if len(plan.Steps) == 0 {
 		return nil, err

@@ -20,8 +20,8 @@ const (
 	removeChoice = "remove"
 )
 
-// wideness is the subject of a question about excess: the policies of one service, or a policy that several share.
-type wideness struct {
+// excessQuestion is the subject of a question about excess: the policies of one service, or a policy that several share.
+type excessQuestion struct {
 	api.Question
 	services []string
 	policies []api.PolicyExcess // with only their wide parts
@@ -29,7 +29,7 @@ type wideness struct {
 }
 
 // findWide returns the questions about the excess of the run's services, and notes the policies that it cannot change.
-func (r *Run) findWide(plan *Plan) (out []*wideness) {
+func (r *Run) findWide(plan *Plan) (out []*excessQuestion) {
 	own := map[string][]api.PolicyExcess{}
 	for _, x := range r.exposure.Policies {
 		x.Parts = slices.DeleteFunc(slices.Clone(x.Parts), func(p api.ExcessPart) bool { return !p.Wide })
@@ -44,7 +44,7 @@ func (r *Run) findWide(plan *Plan) (out []*wideness) {
 		case p.exclusive():
 			own[p.Selects[0]] = append(own[p.Selects[0]], x)
 		case coversAll:
-			w := r.Facts.sharedWideness(p, x, r.wideChoices())
+			w := r.Facts.sharedExcessQuestion(p, x, r.wideChoices())
 			w.services = slices.Concat(w.services, r.waitingJobs(p))
 			out = append(out, w)
 		default:
@@ -53,7 +53,7 @@ func (r *Run) findWide(plan *Plan) (out []*wideness) {
 	}
 
 	for _, s := range r.Report.Services {
-		w := &wideness{services: []string{s.Name}, policies: own[s.Name]}
+		w := &excessQuestion{services: []string{s.Name}, policies: own[s.Name]}
 		for _, d := range directions {
 			x := r.exposures[s.Name]
 			if x != nil && !exposure.Side(x, d).Isolated && len(r.Facts.Own(s.Name)) > 0 {
@@ -126,7 +126,7 @@ func (r *Run) decideWide(ctx context.Context, plan *Plan) (questions []api.Quest
 
 // waitsForTrial reports whether narrower policies are being tried for a service of a question, and relates its answer to
 // that trial.
-func (r *Run) waitsForTrial(plan *Plan, w *wideness) (waits bool) {
+func (r *Run) waitsForTrial(plan *Plan, w *excessQuestion) (waits bool) {
 	answer := r.Opts.Answers[w.ID]
 	for _, t := range r.trials {
 		if !intersect(t.services, w.services) {
@@ -174,7 +174,7 @@ func (r *Run) planWide(ctx context.Context) (plan Plan, err error) {
 		plan.Add(narrowed)
 	}
 
-	var kept, narrowed []*wideness
+	var kept, narrowed []*excessQuestion
 	for _, w := range r.wide {
 		switch {
 		case slices.ContainsFunc(w.services, func(service string) bool { return busy[service] }):
@@ -193,7 +193,7 @@ func (r *Run) planWide(ctx context.Context) (plan Plan, err error) {
 }
 
 // planKeep returns the step that records the answer keep.
-func (r *Run) planKeep(ctx context.Context, list []*wideness) (Plan, error) {
+func (r *Run) planKeep(ctx context.Context, list []*excessQuestion) (Plan, error) {
 	var services []string
 	var answers []api.Answer
 	for _, w := range list {
@@ -227,5 +227,5 @@ func (r *Run) narrowCommand(service string) Suggestion {
 
 // isNarrowed reports whether the user has chosen in this run to narrow a policy of a service.
 func (r *Run) isNarrowed(service string) bool {
-	return slices.ContainsFunc(r.wide, func(w *wideness) bool { return w.Answer != exposure.Keep && slices.Contains(w.services, service) })
+	return slices.ContainsFunc(r.wide, func(w *excessQuestion) bool { return w.Answer != exposure.Keep && slices.Contains(w.services, service) })
 }

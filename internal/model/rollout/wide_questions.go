@@ -47,7 +47,7 @@ func (r *Run) wideChoices() []api.Choice {
 	}
 }
 
-func (w *wideness) askAboutService(service string, words Words, choices []api.Choice) {
+func (w *excessQuestion) askAboutService(service string, words Words, choices []api.Choice) {
 	var text string
 	for _, x := range w.policies {
 		text += fmt.Sprintf("%s allows more than the calls that were seen: %s. ", words.Policy(policy.Key(x.PolicyName)), partsText(x))
@@ -63,8 +63,8 @@ func (w *wideness) askAboutService(service string, words Words, choices []api.Ch
 	w.Question = api.Question{ID: exposure.ServiceQuestion(service), Service: service, Text: text, Choices: choices}
 }
 
-func (f *Facts) sharedWideness(p *ActivePolicy, x api.PolicyExcess, choices []api.Choice) *wideness {
-	w := &wideness{services: p.Selects, policies: []api.PolicyExcess{x}}
+func (f *Facts) sharedExcessQuestion(p *ActivePolicy, x api.PolicyExcess, choices []api.Choice) *excessQuestion {
+	w := &excessQuestion{services: p.Selects, policies: []api.PolicyExcess{x}}
 	w.Question = api.Question{
 		ID:      exposure.PolicyQuestion(p.Key()),
 		Service: p.Selects[0],
@@ -88,13 +88,13 @@ func partsText(x api.PolicyExcess) string {
 }
 
 // anyService reports whether a service of a question satisfies a condition.
-func (r *Run) anyService(w *wideness, matches func(*Service) bool) bool {
+func (r *Run) anyService(w *excessQuestion, matches func(*Service) bool) bool {
 	return slices.ContainsFunc(r.Report.Services, func(s *Service) bool { return slices.Contains(w.services, s.Name) && matches(s) })
 }
 
 // describeWide describes an open question. busy has the services whose policies other steps write, and stranded is
 // the result of [Run.strandedBy].
-func (r *Run) describeWide(ctx context.Context, w *wideness, busy map[string]bool, stranded []api.StrandedCall) WideQuestion {
+func (r *Run) describeWide(ctx context.Context, w *excessQuestion, busy map[string]bool, stranded []api.StrandedCall) WideQuestion {
 	q := WideQuestion{ID: w.ID}
 	q.Premature = r.anyService(w, func(s *Service) bool { return busy[s.Name] || slices.ContainsFunc(s.Blockers, Blocker.AwaitsRun) })
 	for _, d := range w.open {
@@ -123,17 +123,17 @@ func (r *Run) describeWide(ctx context.Context, w *wideness, busy map[string]boo
 	return q
 }
 
-func (w *wideness) hasNetworkPolicy() bool {
+func (w *excessQuestion) hasNetworkPolicy() bool {
 	return slices.ContainsFunc(w.policies, func(x api.PolicyExcess) bool { return x.Kind == policy.KindNetworkPolicy })
 }
 
 // strandedBy returns the calls that only Bulkhead's own kinds would allow if the answer to some questions were narrow.
-func (r *Run) strandedBy(ctx context.Context, questions []*wideness) (calls []api.StrandedCall, _ error) {
+func (r *Run) strandedBy(ctx context.Context, questions []*excessQuestion) (calls []api.StrandedCall, _ error) {
 	if !r.Opts.Kubernetes {
 		return nil, nil
 	}
 	var intents []api.Rework
-	for _, group := range dependent(slices.DeleteFunc(slices.Clone(questions), func(w *wideness) bool { return !w.hasNetworkPolicy() })) {
+	for _, group := range dependent(slices.DeleteFunc(slices.Clone(questions), func(w *excessQuestion) bool { return !w.hasNetworkPolicy() })) {
 		intent, _, err := r.narrowing(ctx, group)
 		if err != nil {
 			return nil, err

@@ -40,9 +40,9 @@ func TestQuestionNamesCallsThatNetworkPoliciesCannotExpress(t *testing.T) {
 		r := NewRun(Options{Kubernetes: c.kubernetes, Out: "policies"}, advisor)
 		wide := api.PolicyName{Kind: c.kind, Namespace: "shop", Name: "wide"}
 		r.Facts, r.Report = &Facts{Policies: make([]ActivePolicy, 1), byKey: map[policy.Key]int{policy.Key(wide): 0}}, NewReport()
-		w := &wideness{services: []string{c.service}, policies: []api.PolicyExcess{{PolicyName: wide}}}
+		w := &excessQuestion{services: []string{c.service}, policies: []api.PolicyExcess{{PolicyName: wide}}}
 
-		stranded, err := r.strandedBy(t.Context(), []*wideness{w})
+		stranded, err := r.strandedBy(t.Context(), []*excessQuestion{w})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -104,7 +104,7 @@ func (m *Modes) LostModes(view *identity.View) map[identity.Service]string {
 		if r == nil || m.isNamed(s) {
 			continue
 		}
-		if other, ok := strictest[r.Program()]; ok && m.lasting(other, nil).Mode > m.Of(s) {
+		if other, ok := strictest[r.Program()]; ok && m.permanent(other, nil).Mode > m.Of(s) {
 			out[s] = fmt.Sprintf("%s is in mode %s, but looks like another release of %s, which is in mode %s; "+
 				"set its mode: %s", s, m.Of(s), other, m.Of(other), command.Mode(s.String(), m.Of(other).String()))
 		}

@@ -127,7 +127,7 @@ func (s *State) RuleAfterLookup(w *identity.Workload, name string) string {
 	if c.Client.Addr.Is6() {
 		c.Server.Addr = directory.SomeHost6
 	}
-	if d := s.Lasting().Policies.Set.EvaluateSide(s.View, c, policy.Egress); d.Verdict == policy.Deny {
+	if d := s.Permanent().Policies.Set.EvaluateSide(s.View, c, policy.Egress); d.Verdict == policy.Deny {
 		return d.Rule
 	}
 	return ""

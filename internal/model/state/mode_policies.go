@@ -60,9 +60,9 @@ func (m *Modes) Max(s identity.Service) policy.Mode {
 		return bounds.Max
 	}
 	if m.DefaultSet || m.isNamed(s) || m.OwnOf(m.Follows(s)) != nil {
-		return m.lasting(s, nil).Mode
+		return m.permanent(s, nil).Mode
 	}
-	return max(m.lasting(s, nil).Mode, m.limit(s.Namespace))
+	return max(m.permanent(s, nil).Mode, m.limit(s.Namespace))
 }
 
 // Bounds are the modes between which policies can move a service.

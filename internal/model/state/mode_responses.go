@@ -83,11 +83,11 @@ func (m *Modes) Overruled(names []identity.Service) *Modes {
 	})
 }
 
-// withResponse raises the lasting mode of a service that has a response. The emergency switch covers even a later one,
+// withResponse raises the permanent mode of a service that has a response. The emergency switch covers even a later one,
 // because its node cannot have known of the switch.
-func (m *Modes) withResponse(s identity.Service, lasting Resolved) Resolved {
-	if len(m.responses[s]) == 0 || lasting.Mode == policy.Enforce || m.Emergency() {
-		return lasting
+func (m *Modes) withResponse(s identity.Service, permanent Resolved) Resolved {
+	if len(m.responses[s]) == 0 || permanent.Mode == policy.Enforce || m.Emergency() {
+		return permanent
 	}
 	return Resolved{policy.Enforce, FromResponse}
 }

@@ -84,11 +84,11 @@ func (m *Modes) Resolve(s identity.Service) Resolved { return m.resolve(s, nil) 
 
 // resolve returns the mode of one workload of a service, or the strictest of them if w is nil.
 func (m *Modes) resolve(s identity.Service, w *identity.Workload) Resolved {
-	return m.withResponse(s, m.lasting(s, w))
+	return m.withResponse(s, m.permanent(s, w))
 }
 
-// lasting is like resolve, without automatic responses.
-func (m *Modes) lasting(s identity.Service, w *identity.Workload) Resolved {
+// permanent is like resolve, without automatic responses.
+func (m *Modes) permanent(s identity.Service, w *identity.Workload) Resolved {
 	if mode, set := m.Own[s]; set {
 		return Resolved{mode, FromService}
 	}

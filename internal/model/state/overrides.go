@@ -78,7 +78,7 @@ func (m *Modes) defaultOverride() string {
 
 // Override explains why a service does not have the mode that Kubernetes declares, or returns "".
 func (m *Modes) Override(s identity.Service) string {
-	if declared := m.Declared(s); m.cfg.Kubernetes && declared != m.lasting(s, nil).Mode {
+	if declared := m.Declared(s); m.cfg.Kubernetes && declared != m.permanent(s, nil).Mode {
 		return fmt.Sprintf("a command overrides mode %s from Kubernetes", declared)
 	}
 	return ""

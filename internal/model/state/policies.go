@@ -31,8 +31,8 @@ type Policies struct {
 	Expiries []Expiry  // of active rules, by time
 	Time     time.Time // rules that expire at or before this time are left out of Set
 
-	lasting  *policy.Set // what Set becomes after the last expiry; nil if no expiry lies ahead
-	carriers *carriers   // the policies of Set that carry a mode
+	permanent *policy.Set // what Set becomes after the last expiry; nil if no expiry lies ahead
+	carriers  *carriers   // the policies of Set that carry a mode
 }
 
 // Policy is a policy with its source.
@@ -77,7 +77,7 @@ func NewPolicies(byRef map[PolicyRef]Policy, at time.Time) (*Policies, error) {
 func (snap *Policies) At(at time.Time) (*Policies, error) {
 	next := &Policies{Full: snap.Full, Set: snap.Full.At(at), ByRef: snap.ByRef, Expiries: snap.Expiries, Time: at}
 	if n := len(snap.Expiries); snap.Ended(at) < n {
-		next.lasting = snap.Full.At(snap.Expiries[n-1].At)
+		next.permanent = snap.Full.At(snap.Expiries[n-1].At)
 	}
 	if next.carriers = newCarriers(next.Set); next.carriers.equal(snap.carriers) {
 		next.carriers = snap.carriers // so that Modes.Under changes nothing

@@ -40,7 +40,7 @@ func (m *Modes) withTwinAnnotations(s identity.Service, own Resolved) Resolved {
 // borrowedMode returns a warning if a service has its mode only because of a twin, or "". Such a mode is fragile: a node that
 // joins after the twin has ended may never learn of the twin.
 func (m *Modes) borrowedMode(s identity.Service) string {
-	mode := m.lasting(s, nil).Mode
+	mode := m.permanent(s, nil).Mode
 	if m.isNamed(s) || m.OwnOf(m.Follows(s)) != nil || mode <= m.defaultOf(s.Namespace) || m.Resolve(s).Source == FromPolicy {
 		return ""
 	}

@@ -49,19 +49,19 @@ func (s *State) WithSet(set *policy.Set) *State {
 	}
 	policies := *s.Policies
 	policies.Set = set
-	policies.lasting = nil
+	policies.permanent = nil
 	next := *s
 	next.Policies = &policies
 	return &next
 }
 
-// Lasting returns the state without the rules that are still to expire, or s itself if there are none. It is valid only
+// Permanent returns the state without the rules that are still to expire, or s itself if there are none. It is valid only
 // for evaluating connections.
-func (s *State) Lasting() *State {
-	if s.Policies.lasting == nil {
+func (s *State) Permanent() *State {
+	if s.Policies.permanent == nil {
 		return s
 	}
-	return s.WithSet(s.Policies.lasting)
+	return s.WithSet(s.Policies.permanent)
 }
 
 // WithoutQuarantines returns the state in which every workload has its policies and the mode of its service.

@@ -186,7 +186,7 @@ func (numbers portNumbers) setOf(list []policy.Policy) (*policy.Set, error) {
 	if err != nil {
 		return nil, err
 	}
-	return effect.Lasting(set.Promoted(shadows...)), nil
+	return effect.Permanent(set.Promoted(shadows...)), nil
 }
 
 func (numbers portNumbers) resolve(r policy.Rule) policy.Rule {

@@ -41,7 +41,7 @@ func GapsOfFiles(view *identity.View, before, files *policy.Set) ([]Gap, error) 
 	if err != nil {
 		return nil, err
 	}
-	before, after = effect.Lasting(before), effect.Lasting(after)
+	before, after = effect.Permanent(before), effect.Permanent(after)
 
 	u := effect.NewUniverse(view, before, after)
 	affected := map[*effect.Party]bool{}
@@ -70,7 +70,7 @@ func isRedundant(u *effect.Universe, set *policy.Set, p *policy.Policy) bool {
 }
 
 func gapsWithout(view *identity.View, before, after *policy.Set, assumed []policy.Key) []Gap {
-	before, after = effect.Lasting(before), effect.Lasting(after.Without(assumed...))
+	before, after = effect.Permanent(before), effect.Permanent(after.Without(assumed...))
 	writes, steady := compare(before, after)
 	if !mayLeaveGap(writes) {
 		return nil

@@ -117,7 +117,7 @@ func (s *subject) set(isDone func(i int) bool) *policy.Set {
 		}
 	}
 	set, _ := policy.NewSet(list...) // they come from valid sets, and their keys differ
-	return effect.Lasting(set)
+	return effect.Permanent(set)
 }
 
 func (s *subject) faultAfter(done []byte) fault {

@@ -23,7 +23,7 @@ type Change struct {
 }
 
 // Changes yields the differences between two sets, by subject, direction and peer. Both sets must be as of the same time;
-// see [Lasting]. No peer of a change lies partly inside and partly outside of a block or name in the further sets.
+// see [Permanent]. No peer of a change lies partly inside and partly outside of a block or name in the further sets.
 func (u *Universe) Changes(before, after *policy.Set, further ...*policy.Set) iter.Seq[Change] {
 	return func(yield func(Change) bool) {
 		for _, subject := range u.Affected(before, after) {

@@ -47,7 +47,7 @@ func TestChangesAgreeWithProbes(t *testing.T) {
 		next := slices.Clone(old)
 		i := r.IntN(4)
 		next[i] = modeltest.Policies(r, time.Now())[i]
-		before, after := Lasting(modeltest.Set(t, old...)), Lasting(modeltest.Set(t, next...))
+		before, after := Permanent(modeltest.Set(t, old...)), Permanent(modeltest.Set(t, next...))
 
 		u := NewUniverse(ix.View(), before, after)
 		changes := slices.Collect(u.Changes(before, after))

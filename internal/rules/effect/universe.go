@@ -58,8 +58,8 @@ type placed struct {
 // unnamed is the name of a namespace, service or node that does not exist. No selector can name it.
 const unnamed = "(future)"
 
-// Lasting returns a set without the rules that expire.
-func Lasting(s *policy.Set) *policy.Set { return s.At(Forever) }
+// Permanent returns a set without the rules that expire.
+func Permanent(s *policy.Set) *policy.Set { return s.At(Forever) }
 
 // Forever is later than the expiry of every rule.
 var Forever = time.Date(10000, 1, 2, 0, 0, 0, 0, time.UTC)

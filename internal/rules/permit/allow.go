@@ -47,11 +47,11 @@ func (w *Writer) allowSides(c Call, sides []*side) error {
 // withRemedy adds to errBlocked the command that lifts the block, after trying it. Deleting the policy is no remedy: it
 // may deny other calls too, and the other end may have one as well.
 func (w *Writer) withRemedy(c Call, blocked error) error {
-	lasting := c
-	lasting.Explicit, lasting.Until = true, time.Time{}
+	permanent := c
+	permanent.Explicit, permanent.Until = true, time.Time{}
 	trial := w.Fork()
 
-	switch err := trial.each([]Call{lasting}, trial.allowSides); {
+	switch err := trial.each([]Call{permanent}, trial.allowSides); {
 	case errors.Is(err, errBlocked):
 		return fmt.Errorf("%w, which denies more than this call or is defined elsewhere; edit that policy", err)
 	case err != nil:
@@ -98,7 +98,7 @@ func (w *Writer) allow(s *side, c Call) error {
 		w.unpin(s)
 	}
 
-	allowing, denying := w.rulings(s, w.setOf(s))
+	allowing, denying := w.matchedRules(s, w.setOf(s))
 	rules := slices.DeleteFunc(slices.Clone(denying), isDefault)
 	switch {
 	case len(allowing)+len(denying) == 0:
@@ -111,7 +111,7 @@ func (w *Writer) allow(s *side, c Call) error {
 		if err := w.addAllow(s, rules); err != nil {
 			return err
 		}
-		_, denying = w.rulings(s, w.setOf(s))
+		_, denying = w.matchedRules(s, w.setOf(s))
 	} else if reason := w.needsOwnRule(s, c); reason != "" {
 		if err := w.addAllow(s, rules); err != nil {
 			return err
@@ -120,7 +120,7 @@ func (w *Writer) allow(s *side, c Call) error {
 	}
 
 	for _, r := range rules {
-		if slices.ContainsFunc(denying, func(o ruling) bool { return o.Rule == r.Rule }) {
+		if slices.ContainsFunc(denying, func(o matchedRule) bool { return o.Rule == r.Rule }) {
 			w.notef("%s still denies a part of %s", describe(r), s.other)
 		} else {
 			w.notef("the new rule takes precedence over %s", describe(r))
@@ -158,7 +158,7 @@ func (w *Writer) needsOwnRule(s *side, c Call) string {
 	return ""
 }
 
-// reliesOn returns the basis of each lasting Allow rule that matches a side and other connections, unless the side has a
+// reliesOn returns the basis of each permanent Allow rule that matches a side and other connections, unless the side has a
 // rule of its own. It leaves out the rules that a user wrote in cluster-wide policies, which no command edits.
 func (w *Writer) reliesOn(s *side) (bases []string) {
 	if !w.lacksOwnRule(s) {
@@ -185,7 +185,7 @@ func (w *Writer) ReliesOnWiderRule(c Call) bool {
 
 // addAllow adds a rule to the service's own policy if that has the intended effect, and otherwise to a separate one.
 // denying are the Deny rules that match.
-func (w *Writer) addAllow(s *side, denying []ruling) error {
+func (w *Writer) addAllow(s *side, denying []matchedRule) error {
 	// An own policy stays free of rules that expire, and its priority must not get a rule past a Deny rule.
 	if s.rule.Expires.IsZero() && (len(denying) == 0 || s.isRange()) {
 		for _, p := range w.about(s) {
@@ -211,7 +211,7 @@ func (w *Writer) hasOwnPolicy(s *side) bool {
 
 // allowed returns an error unless the rulings allow a side. A Deny rule may keep a part of a range closed, as a blocklist
 // does with the world.
-func (s *side) allowed(allowing, denying []ruling) error {
+func (s *side) allowed(allowing, denying []matchedRule) error {
 	for _, r := range denying {
 		if isDefault(r) {
 			return fmt.Errorf("the %s would still deny it", s)
@@ -239,9 +239,9 @@ func (s *side) keepsBlock(p *policy.Policy) bool {
 	})
 }
 
-func isDefault(r ruling) bool { return r.Rule == "" }
+func isDefault(r matchedRule) bool { return r.Rule == "" }
 
-func deniedBy(r ruling) error {
+func deniedBy(r matchedRule) error {
 	if policytext.IsSeparate(r.Policy) {
 		return fmt.Errorf("%w by %s", errBlocked, r.Policy.Key())
 	}

@@ -111,18 +111,18 @@ func (w *Writer) changes(until time.Time, next draft, pods []*effect.Party, scop
 	}
 }
 
-// ruling is the verdict on some connections of a side.
-type ruling struct {
+// matchedRule is the rule that decides some connections of a side, with its verdict.
+type matchedRule struct {
 	policy.Ruling
 	direction policy.Direction
 	partial   bool // it concerns only a block inside the range of addresses that is the other end
 }
 
-// rulings returns the rules of a set that decide the connections of a side, in all horizons.
-func (w *Writer) rulings(s *side, full *policy.Set) (allowing, denying []ruling) {
+// matchedRules returns the rules of a set that decide the connections of a side, in all horizons.
+func (w *Writer) matchedRules(s *side, full *policy.Set) (allowing, denying []matchedRule) {
 	for _, set := range slices.Compact(w.horizons(s.rule.Expires, full)) {
 		for _, subject := range w.universe.Of(s.subject.Service) {
-			for _, r := range w.rulingsAt(s, subject, set) {
+			for _, r := range w.matchedRulesAt(s, subject, set) {
 				if r.Allow {
 					allowing = append(allowing, r)
 				} else {
@@ -134,7 +134,7 @@ func (w *Writer) rulings(s *side, full *policy.Set) (allowing, denying []ruling)
 	return allowing, denying
 }
 
-func (w *Writer) rulingsAt(s *side, subject *effect.Party, set *policy.Set) (out []ruling) {
+func (w *Writer) matchedRulesAt(s *side, subject *effect.Party, set *policy.Set) (out []matchedRule) {
 	var peers []*effect.Party
 	if other := s.other.Workload; other != nil {
 		peers = w.universe.Of(other.Service)
@@ -156,7 +156,7 @@ func (w *Writer) rulingsAt(s *side, subject *effect.Party, set *policy.Set) (out
 		for family, list := range actual.ByFamily(peer) {
 			for _, r := range list {
 				if r.Ports = r.Ports.And(effect.AllowedBy(meant[family])); len(r.Ports) > 0 {
-					out = append(out, ruling{r, s.direction, s.isRange() && peer.Name != s.other.String() && peer.String() != s.other.String()})
+					out = append(out, matchedRule{r, s.direction, s.isRange() && peer.Name != s.other.String() && peer.String() != s.other.String()})
 				}
 			}
 		}
@@ -166,7 +166,7 @@ func (w *Writer) rulingsAt(s *side, subject *effect.Party, set *policy.Set) (out
 
 // adopt makes p part of the draft if that changes no verdict outside a side, and reaches the goal. p must
 // have the selector of its current version.
-func (w *Writer) adopt(s *side, p policy.Policy, goal func(allowing, denying []ruling) error) error {
+func (w *Writer) adopt(s *side, p policy.Policy, goal func(allowing, denying []matchedRule) error) error {
 	next, err := w.with(p)
 	if err != nil {
 		return err
@@ -180,7 +180,7 @@ func (w *Writer) adopt(s *side, p policy.Policy, goal func(allowing, denying []r
 	}
 
 	if goal != nil {
-		if err := goal(w.rulings(s, next.setFor(w.universe.Of(s.subject.Service)))); err != nil {
+		if err := goal(w.matchedRules(s, next.setFor(w.universe.Of(s.subject.Service)))); err != nil {
 			return err
 		}
 	}
@@ -234,8 +234,8 @@ func (w *Writer) matchesAny(s *side, p *policy.Policy, rule policy.Rule) bool {
 	if err != nil {
 		return false
 	}
-	allowing, _ := w.rulings(s, open)
-	return slices.ContainsFunc(allowing, func(r ruling) bool { return r.Policy != nil })
+	allowing, _ := w.matchedRules(s, open)
+	return slices.ContainsFunc(allowing, func(r matchedRule) bool { return r.Policy != nil })
 }
 
 // matchesOnly reports whether a rule of p matches connections of a side and no others, whatever other rules decide.
@@ -288,8 +288,8 @@ func withComments(p *policy.Policy) policy.Policy {
 	return out
 }
 
-// describe names the rule of a ruling, with its position if that is known.
-func describe(r ruling) string {
+// describe names a matched rule, with its position if that is known.
+func describe(r matchedRule) string {
 	if r.Policy == nil || r.Policy.Source == "" {
 		return "rule " + r.Rule
 	}

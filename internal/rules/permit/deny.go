@@ -42,7 +42,7 @@ func (w *Writer) Deny(calls ...Call) error {
 				return nil // the client is the only side of a call to a name
 			}
 
-			allowing, _ := w.rulings(s, w.setOf(s))
+			allowing, _ := w.matchedRules(s, w.setOf(s))
 			if len(slices.DeleteFunc(allowing, isDefault)) > 0 || w.mayAllowByName(s) {
 				obstacles = append(obstacles, w.addDeny(s, "deny "+s.name()))
 			}
@@ -78,7 +78,7 @@ func (w *Writer) Passes(c Call) bool {
 		}
 		var allowed portset.Set
 		s.stopping = len(s.addrs) > 0 // a host is evaluated at its known addresses
-		allowing, _ := w.rulings(s, w.setOf(s))
+		allowing, _ := w.matchedRules(s, w.setOf(s))
 		for _, r := range allowing {
 			allowed = allowed.Or(r.Ports)
 		}
@@ -106,7 +106,7 @@ func (w *Writer) stop(sides []*side, name string) (err error) {
 			command.Protect(w.nameOf(others[len(others)-1].subject)))
 	}
 
-	if slices.ContainsFunc(candidates, func(s *side) bool { return denied(w.rulings(s, w.setOf(s))) == nil }) {
+	if slices.ContainsFunc(candidates, func(s *side) bool { return denied(w.matchedRules(s, w.setOf(s))) == nil }) {
 		return nil
 	}
 	for _, s := range candidates {
@@ -119,9 +119,9 @@ func (w *Writer) stop(sides []*side, name string) (err error) {
 
 // addDeny adds a Deny rule with the priority of the first policy that allows the side. At equal priority, Deny wins.
 func (w *Writer) addDeny(s *side, name string) error {
-	allowing, _ := w.rulings(s, w.setOf(s))
+	allowing, _ := w.matchedRules(s, w.setOf(s))
 	if s.other.Peer.DNSName != "" {
-		if i := slices.IndexFunc(allowing, func(r ruling) bool { return !isDefault(r) }); i >= 0 {
+		if i := slices.IndexFunc(allowing, func(r matchedRule) bool { return !isDefault(r) }); i >= 0 {
 			return s.orDenyAddress(fmt.Errorf("%s %w; narrow that rule", describe(allowing[i]), ErrWideRule))
 		}
 		return command.Errorf("%w; to isolate it: %s", ErrOpenEgress, command.Protect(w.nameOf(s.subject)))
@@ -153,7 +153,7 @@ func (w *Writer) mayAllowByName(s *side) bool {
 		return false
 	}
 
-	_, denying := w.rulings(s, w.setOf(s))
+	_, denying := w.matchedRules(s, w.setOf(s))
 	isNamed := func(p policy.Port) bool { return p.Port != nil && p.Port.Type == intstr.String }
 	hasName := func(r policy.Rule) bool {
 		return r.Action == policy.ActionAllow && slices.ContainsFunc(r.Ports, isNamed)
@@ -163,7 +163,7 @@ func (w *Writer) mayAllowByName(s *side) bool {
 }
 
 // denied returns an error unless the rulings deny a side.
-func denied(allowing, denying []ruling) error {
+func denied(allowing, denying []matchedRule) error {
 	switch {
 	case len(allowing)+len(denying) == 0:
 		return errNoMatch

@@ -117,7 +117,7 @@ func (r *rework) checkAdded(s *side, rules []policy.Rule, table reasons.Table) e
 		if err := r.prepare(answered); err != nil {
 			return err
 		}
-		switch allowing, denying := r.rulings(answered, r.setOf(answered)); {
+		switch allowing, denying := r.matchedRules(answered, r.setOf(answered)); {
 		case len(allowing) > 0 || len(denying) == 0 || isDefault(denying[0]):
 		case !policytext.IsSeparate(denying[0].Policy):
 			return deniedBy(denying[0])
@@ -179,14 +179,14 @@ func (r *rework) withholdEnforced(p *policy.Policy, generated []string) {
 }
 
 // opening returns the parts of generated rules that, as rules of p, would admit a service or a recorded connection that
-// the lasting rules denied before the intent. Those that implement a decision may. counts limits the pods, or is nil.
+// the permanent rules denied before the intent. Those that implement a decision may. counts limits the pods, or is nil.
 func (r *rework) opening(
 	p *policy.Policy, d policy.Direction, rules []policy.Rule, table reasons.Table, counts func(*identity.Workload) bool,
 ) (out []policy.Rule) {
 	subjects := slices.DeleteFunc(r.universe.Selected(p), func(x *effect.Party) bool {
 		return !x.IsService() || (counts != nil && !counts(x.Workload))
 	})
-	before := effect.Lasting(r.start.setFor(subjects))
+	before := effect.Permanent(r.start.setFor(subjects))
 	probe := policy.Policy{Kind: policy.KindPolicy, Namespace: p.Namespace}
 	probe.Name = r.freeName(probe.Key(), "probe", nil)
 	probe.Spec = policy.Spec{PodSelector: p.Spec.PodSelector, Priority: p.Spec.Priority, NoIsolation: true}

@@ -30,16 +30,16 @@ type Handover struct {
 	Edited []policy.Key // the policies that got rules
 	Added  []Part       // the rules that give future pods a permission; the others change no verdict
 
-	remains func(*policy.Policy) bool
-	start   *Writer       // without the edits of the handover
-	lasting *policy.Set   // of start
-	plain   identity.View // as Kubernetes defines it
+	remains   func(*policy.Policy) bool
+	start     *Writer       // without the edits of the handover
+	permanent *policy.Set   // of start
+	plain     identity.View // as Kubernetes defines it
 }
 
 // NewHandover begins a handover after the edits so far. remains reports whether a NetworkPolicy is an object of the
 // cluster, which other engines read.
 func (w *Writer) NewHandover(remains func(*policy.Policy) bool) *Handover {
-	h := &Handover{Writer: w, remains: remains, start: w.Fork(), lasting: effect.Lasting(w.Result()), plain: *w.View}
+	h := &Handover{Writer: w, remains: remains, start: w.Fork(), permanent: effect.Permanent(w.Result()), plain: *w.View}
 	h.plain.NoDNS, h.plain.NoNode = true, false
 	return h
 }
@@ -86,7 +86,7 @@ func (h *Handover) Keep(c policy.Connection, d policy.Direction) string {
 	if !h.Denies(c, d) {
 		return ""
 	}
-	s, decision := sideOf(c, d), h.lasting.Evaluate(h.View, c)
+	s, decision := sideOf(c, d), h.permanent.Evaluate(h.View, c)
 	if decision.Verdict != policy.Allow {
 		return ""
 	}

@@ -31,7 +31,7 @@ func (h *Handover) candidates(s *side, c policy.Connection, active policy.SideDe
 	if s.direction == policy.Egress && (active.Rule == policy.BuiltInDNS || h.View.IsLookupBy(s.subject, key)) {
 		out = append(out, h.resolverRules(s.subject))
 	}
-	if p := h.lasting.Find(active.By); p != nil && active.Index < len(p.Rules(s.direction)) {
+	if p := h.permanent.Find(active.By); p != nil && active.Index < len(p.Rules(s.direction)) {
 		out = append(out, h.copies(s, p, p.Rules(s.direction)[active.Index])...)
 	}
 	for _, call := range CallsOf(h.View, c) {
@@ -177,7 +177,7 @@ func (h *Handover) addressesOf(s *side, p policy.Peer) (peers []policy.Peer, wid
 		}
 		return peers, true
 	case p.AddressGroup != "":
-		if group := h.lasting.Find(policy.Key{Kind: policy.KindAddressGroup, Name: p.AddressGroup}); group != nil {
+		if group := h.permanent.Find(policy.Key{Kind: policy.KindAddressGroup, Name: p.AddressGroup}); group != nil {
 			for _, cidr := range group.Spec.CIDRs {
 				peers = append(peers, policy.Peer{IPBlock: &networkingv1.IPBlock{CIDR: cidr}})
 			}

@@ -245,13 +245,13 @@ func (w *Writer) ownLists(client *identity.Workload, all []policy.LookupRules, k
 	return out
 }
 
-// lookupsOf returns the lasting rules for each variant of a workload's service.
+// lookupsOf returns the permanent rules for each variant of a workload's service.
 func (w *Writer) lookupsOf(client *identity.Workload) []policy.LookupRules {
 	if len(w.universe.Of(client.Service)) == 0 {
 		w.universe.Include(client)
 	}
 	pods := w.universe.Of(client.Service)
-	return w.lookupsIn(effect.Lasting(w.setFor(pods)), pods)
+	return w.lookupsIn(effect.Permanent(w.setFor(pods)), pods)
 }
 
 // lookupsIn returns the rules of a set for each pod. It assumes that their lookups can be filtered, so that a list stays

@@ -52,7 +52,7 @@ func (s *side) inKnownFamilies(peers []*effect.Party) []*effect.Party {
 func (w *Writer) allowName(s *side, explicit bool) error {
 	pods := w.universe.Of(s.subject.Service)
 	if s.host() == "" {
-		isRestricted := func(p *effect.Party) bool { return effect.Lasting(w.setOf(s)).Lookups(p.Workload).Restricted() }
+		isRestricted := func(p *effect.Party) bool { return effect.Permanent(w.setOf(s)).Lookups(p.Workload).Restricted() }
 		if explicit && s.direction == policy.Egress && s.isRange() && slices.ContainsFunc(pods, isRestricted) {
 			service := w.nameOf(s.subject)
 			w.notef("the lookups of %s stay restricted, so calls to new names still fail; allow each name, or all of them: %s",
@@ -61,7 +61,7 @@ func (w *Writer) allowName(s *side, explicit bool) error {
 		return nil
 	}
 
-	// The list takes a lasting name. Only a rule can expire, or add to a list that is still a shadow.
+	// The list takes a permanent name. Only a rule can expire, or add to a list that is still a shadow.
 	if s.rule.Expires.IsZero() {
 		if err := w.allowLookup(s.subject, s.host()); err != nil {
 			return err
@@ -84,10 +84,10 @@ func (w *Writer) checkAddrs(s *side) error {
 		w.noteDeniedBlocks(s)
 	}
 
-	var blocked []ruling
+	var blocked []matchedRule
 	for _, a := range s.addrs {
-		rulings := w.rulingsFor(s, effect.HostAt(s.host(), a))
-		if i := slices.IndexFunc(rulings, func(r ruling) bool { return !r.Allow && !isDefault(r) }); i >= 0 {
+		rulings := w.matchedRulesFor(s, effect.HostAt(s.host(), a))
+		if i := slices.IndexFunc(rulings, func(r matchedRule) bool { return !r.Allow && !isDefault(r) }); i >= 0 {
 			blocked = append(blocked, rulings[i])
 			w.notef("%s still denies %s, an address of %s", describe(rulings[i]), a, s.host())
 		}
@@ -106,7 +106,7 @@ func (w *Writer) DeniesKnownAddrs(c Call) bool {
 			continue
 		}
 		isAllowed := func(a netip.Addr) bool {
-			return slices.ContainsFunc(w.rulingsFor(s, effect.HostAt(s.host(), a)), func(r ruling) bool { return r.Allow })
+			return slices.ContainsFunc(w.matchedRulesFor(s, effect.HostAt(s.host(), a)), func(r matchedRule) bool { return r.Allow })
 		}
 		return !slices.ContainsFunc(s.addrs, isAllowed)
 	}
@@ -116,18 +116,18 @@ func (w *Writer) DeniesKnownAddrs(c Call) bool {
 // noteDeniedBlocks names a Deny rule that blocks an allowed name if that leads to its addresses.
 func (w *Writer) noteDeniedBlocks(s *side) {
 	for _, block := range w.outsideBlocks(s) {
-		rulings := w.rulingsFor(s, effect.HostAt(s.host(), block.Addrs[0]))
-		if i := slices.IndexFunc(rulings, func(r ruling) bool { return !r.Allow && !isDefault(r) }); i >= 0 {
+		rulings := w.matchedRulesFor(s, effect.HostAt(s.host(), block.Addrs[0]))
+		if i := slices.IndexFunc(rulings, func(r matchedRule) bool { return !r.Allow && !isDefault(r) }); i >= 0 {
 			w.notef("no address of %s is known; if it leads to %s, %s still denies the call", s.host(), block.Name, describe(rulings[i]))
 			return
 		}
 	}
 }
 
-// outsideBlocks returns the ranges of outside addresses that the lasting rules of a side distinguish.
+// outsideBlocks returns the ranges of outside addresses that the permanent rules of a side distinguish.
 func (w *Writer) outsideBlocks(s *side) (out []*effect.Party) {
 	for _, subject := range w.universe.Of(s.subject.Service) {
-		for _, peer := range w.universe.Peers(subject, s.direction, effect.Lasting(w.setOf(s))) {
+		for _, peer := range w.universe.Peers(subject, s.direction, effect.Permanent(w.setOf(s))) {
 			if peer.Kind == effect.Block && w.View.InWorld(peer.Addrs[0]) {
 				out = append(out, peer)
 			}
@@ -136,8 +136,8 @@ func (w *Writer) outsideBlocks(s *side) (out []*effect.Party) {
 	return out
 }
 
-// rulingsFor returns the lasting rulings for the ports of a side and one outside host.
-func (w *Writer) rulingsFor(s *side, host *effect.Party) (out []ruling) {
+// matchedRulesFor returns the permanent rules that decide the ports of a side and one outside host.
+func (w *Writer) matchedRulesFor(s *side, host *effect.Party) (out []matchedRule) {
 	for _, r := range w.allPortsFor(s, host) {
 		if r.Ports = r.Ports.And(s.ports); len(r.Ports) > 0 {
 			out = append(out, r)
@@ -146,11 +146,11 @@ func (w *Writer) rulingsFor(s *side, host *effect.Party) (out []ruling) {
 	return out
 }
 
-func (w *Writer) allPortsFor(s *side, host *effect.Party) (out []ruling) {
-	set := effect.Lasting(w.setOf(s))
+func (w *Writer) allPortsFor(s *side, host *effect.Party) (out []matchedRule) {
+	set := effect.Permanent(w.setOf(s))
 	for _, subject := range w.universe.Of(s.subject.Service) {
 		for _, r := range w.universe.Access(set, subject, s.direction).Rulings(host) {
-			out = append(out, ruling{Ruling: r, direction: s.direction})
+			out = append(out, matchedRule{Ruling: r, direction: s.direction})
 		}
 	}
 	return out
@@ -164,7 +164,7 @@ func (w *Writer) resolves(s *side) bool {
 // keepLookup lists a name whose dnsName rule was removed, if rules for addresses still allow other ports of it.
 func (w *Writer) keepLookup(s *side) error {
 	notOther := effect.DNSPorts.Or(s.ports)
-	allowsOther := func(r ruling) bool { return r.Allow && len(r.Ports.Without(notOther)) > 0 }
+	allowsOther := func(r matchedRule) bool { return r.Allow && len(r.Ports.Without(notOther)) > 0 }
 
 	isName := func(p *effect.Party) bool { return p.Kind == effect.Name && p.Name == s.host() }
 	peers := w.universe.Peers(w.universe.Of(s.subject.Service)[0], s.direction, s.scope)
@@ -199,8 +199,8 @@ func (w *Writer) Doubt(c Call) error {
 			continue
 		}
 		for _, block := range w.outsideBlocks(s) {
-			rulings := w.rulingsFor(s, block)
-			if i := slices.IndexFunc(rulings, func(r ruling) bool { return r.Allow && r.Policy != nil }); i >= 0 {
+			rulings := w.matchedRulesFor(s, block)
+			if i := slices.IndexFunc(rulings, func(r matchedRule) bool { return r.Allow && r.Policy != nil }); i >= 0 {
 				return fmt.Errorf("no address of %s is known, and %s allows %s; if the name leads there, deny its address",
 					s.host(), describe(rulings[i]), block.Name)
 			}

@@ -22,12 +22,12 @@ func (w *Writer) pin(sides []*side) {
 		for _, p := range separate {
 			own = append(own, *p)
 		}
-		if set, err := policy.NewSet(own...); err == nil && denied(w.rulings(s, set)) == nil {
+		if set, err := policy.NewSet(own...); err == nil && denied(w.matchedRules(s, set)) == nil {
 			return
 		}
 	}
 	for _, s := range sides {
-		if denied(w.rulings(s, w.setOf(s))) == nil {
+		if denied(w.matchedRules(s, w.setOf(s))) == nil {
 			_ = w.addDeny(s, "deny "+s.name()) // no Deny rule can have a name, and the call is denied all the same
 		}
 	}
@@ -40,8 +40,8 @@ func (w *Writer) unpin(s *side) {
 		if !policytext.IsSeparate(p) || !w.mayEdit(p) {
 			continue
 		}
-		allowing, denying := w.rulings(s, w.setOf(s))
-		inTheWay := slices.ContainsFunc(denying, func(r ruling) bool { return r.Policy != nil && r.Policy.Key() == p.Key() && !r.partial })
+		allowing, denying := w.matchedRules(s, w.setOf(s))
+		inTheWay := slices.ContainsFunc(denying, func(r matchedRule) bool { return r.Policy != nil && r.Policy.Key() == p.Key() && !r.partial })
 		if len(allowing) > 0 || !inTheWay {
 			continue
 		}

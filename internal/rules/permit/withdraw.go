@@ -50,7 +50,7 @@ func (w *Writer) withdrawDormant(s *side, keep func(policy.Key) bool) error {
 	if err := w.withdraw(s, from, w.isLastingRuleOf); err != nil {
 		return err
 	}
-	if _, denying := w.rulings(s, w.setOf(s)); len(denying) > 0 || len(w.withAccepted(s, w.isLastingRuleOf)) == len(from) {
+	if _, denying := w.matchedRules(s, w.setOf(s)); len(denying) > 0 || len(w.withAccepted(s, w.isLastingRuleOf)) == len(from) {
 		return errNotDormant
 	}
 
@@ -77,7 +77,7 @@ func (w *Writer) isLastingRuleOf(s *side, p *policy.Policy, rule policy.Rule) bo
 		return false
 	}
 	alone, _ := onlyAllowing(*p, s.direction, rule) // matchesOnly has built it
-	_, denying := w.rulings(s, alone)
+	_, denying := w.matchedRules(s, alone)
 	return len(denying) == 0
 }
 

@@ -57,11 +57,11 @@ func Minus(rules, others []policy.Rule) []policy.Rule {
 	return Without(rules, func(part policy.Rule) bool { return known[keyOf(part)] })
 }
 
-// Only returns the parts of the lasting Allow rules that have one of the given permissions; see [reasons.Permission.Key].
+// Only returns the parts of the permanent Allow rules that have one of the given permissions; see [reasons.Permission.Key].
 func Only(rules []policy.Rule, d policy.Direction, permissions []string) []policy.Rule {
 	return Without(rules, func(part policy.Rule) bool {
-		lasting := part.Action == policy.ActionAllow && part.Expires.IsZero()
-		return !lasting || !slices.Contains(permissions, reasons.Split(d, part)[0].Key())
+		permanent := part.Action == policy.ActionAllow && part.Expires.IsZero()
+		return !permanent || !slices.Contains(permissions, reasons.Split(d, part)[0].Key())
 	})
 }
 

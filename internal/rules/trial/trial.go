@@ -1,4 +1,4 @@
-// Package trial builds and recognizes the policies of a trial, during which one service may make calls that the lasting
+// Package trial builds and recognizes the policies of a trial, during which one service may make calls that the permanent
 // policies deny.
 //
 // A trial consists of two ordinary policies whose only rule expires: one opens the egress of the service, and one opens
@@ -126,7 +126,7 @@ func (t Trial) Overrides(p *policy.Policy) bool {
 
 // ServiceOf returns the service whose trial a policy belongs to, or "" if it is any other policy. The annotation alone is
 // not enough: the policy must also isolate nothing and have a single Allow rule that expires. Commands leave trial
-// policies out of their output and `protect` deletes them, which must never happen to a policy with a lasting effect.
+// policies out of their output and `protect` deletes them, which must never happen to a policy with a permanent effect.
 func ServiceOf(p *policy.Policy) string {
 	service := p.Annotations[Annotation]
 	if service == "" || p.Shadow || !p.Spec.NoIsolation {

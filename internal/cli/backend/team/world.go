@@ -19,7 +19,7 @@ func (n *namespace) world(s *state.State) simulate.World { return n.worldWith(s,
 
 // lastingWorld is like world for the active policies, without the rules that expire and regardless of modes.
 func (n *namespace) lastingWorld() simulate.World {
-	w := n.worldWith(n.state.Lasting(), lastingSides)
+	w := n.worldWith(n.state.Permanent(), lastingSides)
 	w.Outcome = regardlessOfModes
 	return w
 }

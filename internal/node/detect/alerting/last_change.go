@@ -48,7 +48,7 @@ func (am *Manager) RememberChange(p *desired.Plan) {
 	now := am.now()
 	older := am.recentChanges()
 	c := lastChange{
-		policiesBefore: p.Base().Lasting().Policies.Set.WithoutGroups(), // the end of a trial is not due to a change
+		policiesBefore: p.Base().Permanent().Policies.Set.WithoutGroups(), // the end of a trial is not due to a change
 		modesBefore:    p.ModesBefore,
 		began:          now,
 		alertIDs:       sync.OnceValue(am.alertIDs),

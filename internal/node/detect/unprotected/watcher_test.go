@@ -469,8 +469,8 @@ func TestNextNodeTakesOver(t *testing.T) {
 	first := r.ledger
 	r.cfg.Node, r.others = "c", []string{"b"}
 	r.start()
-	for news, _ := first.TakeNews(); news != nil; news, _ = first.TakeNews() {
-		r.ledger.Hear(news)
+	for updates, _ := first.TakeUpdates(); updates != nil; updates, _ = first.TakeUpdates() {
+		r.ledger.Receive(updates)
 	}
 
 	r.label("shop", nil)

@@ -83,7 +83,7 @@ func (p *Publisher) newSnapshot(ev *observe.Evidence) *snapshot {
 		nodePorts: map[nodePort][]identity.Service{},
 	}
 	s.minModes = state.Modes.UnderSet(s.present.imposed.Set)
-	if lasting := state.Lasting(); lasting != state {
+	if lasting := state.Permanent(); lasting != state {
 		s.lasting = newWorlds(lasting.At(ev.View), namespaced)
 	}
 	s.indexWorkloads()

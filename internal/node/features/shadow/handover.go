@@ -29,7 +29,7 @@ var clockUnset = time.Date(2020, 1, 1, 0, 0, 0, 0, time.UTC)
 
 // handover adds the counts of this node to the ledger.
 type handover struct {
-	table *ledger.Table[kept]
+	table *ledger.Table[retained]
 	turn  float64 // of this node among all, from 0 to 1
 
 	mu    sync.Mutex
@@ -47,7 +47,7 @@ type handedText struct {
 }
 
 func newHandover(l *ledger.Ledger) *handover {
-	return &handover{table: ledger.Register(l, "counts", keptRules), turn: rand.Float64()}
+	return &handover{table: ledger.Register(l, "counts", retainedRules), turn: rand.Float64()}
 }
 
 // followLocked updates the texts.
@@ -99,7 +99,7 @@ func (tr *Tracker) noteChange(p *desired.Plan) {
 		text := store.HashOf(x.Before.Text)
 		if x.After == nil || (isReplicated(x.After.From) && store.HashOf(x.After.Text) != text) {
 			key := keptKey(x.PolicyRef, text)
-			h.table.Note(key, kept{Ended: ordered.Later(tr.now(), h.table.Get(key).Ended.Add(1))})
+			h.table.AddLocal(key, retained{Ended: ordered.Later(tr.now(), h.table.Get(key).Ended.Add(1))})
 			delete(h.texts, x.PolicyRef)
 		}
 	}
@@ -114,7 +114,7 @@ func (tr *Tracker) noteChange(p *desired.Plan) {
 // schedule records that this node promotes a shadow.
 func (tr *Tracker) schedule(key string, after uint64) {
 	k := tr.handover.table.Get(key)
-	tr.handover.table.Add(key, kept{Ended: k.Ended, Schedule: schedule{Turn: k.Schedule.Turn + 1, After: after, Node: tr.cfg.Node}})
+	tr.handover.table.Add(key, retained{Ended: k.Ended, Schedule: schedule{Turn: k.Schedule.Turn + 1, After: after, Node: tr.cfg.Node}})
 }
 
 // HandOver adds the counts of this node to the ledger. Unless all is set, it leaves those that can wait.
@@ -129,7 +129,7 @@ func (tr *Tracker) HandOver(all bool) {
 	nodes := sync.OnceValues(tr.hub.Nodes)
 	for ref, text := range h.texts {
 		k := h.table.Get(text.key)
-		news := kept{Ended: k.Ended}
+		update := retained{Ended: k.Ended}
 		lag := time.Duration(float64(min(now.Sub(cmp.Or(k.Since, now))/8, maxLag)) * (1 + h.turn) / 2)
 		if all {
 			lag = 0
@@ -139,32 +139,32 @@ func (tr *Tracker) HandOver(all bool) {
 		if e := tr.shadows.copyOf(ref); e != nil && e.Text == text.hash {
 			since = e.Since
 			due := now.Sub(text.at) >= lag
-			news.Evidence = evidenceNews(e, cmp.Or(k.Evidence, &store.Evidence{}), due)
+			update.Evidence = evidenceNews(e, cmp.Or(k.Evidence, &store.Evidence{}), due)
 			if hasGrown(e.Passed, text.passed, due) {
-				news.Passed = k.Passed.Increment(e.Passed - text.passed)
+				update.Passed = k.Passed.Increment(e.Passed - text.passed)
 				text.passed, text.at = e.Passed, now
 			}
-			if news.Evidence != nil {
+			if update.Evidence != nil {
 				text.at = now
 			}
 			tr.followSchedule(ref, text.key, e.After, nodes)
 		} else if own := tr.hits.copyOf(ref.Key); !ref.Shadow && own != nil && own.Text == text.sum {
 			since = own.Since
-			news.Hits = hitsNews(own, cmp.Or(k.Hits, &store.PolicyHits{}), now.Add(-lag))
+			update.Hits = hitsNews(own, cmp.Or(k.Hits, &store.PolicyHits{}), now.Add(-lag))
 		}
 
 		// A known start stays, so that a new node with a slow clock cannot make rules look idle. A start before the text last
 		// ended is that of a node that has missed the end.
 		if k.Since.IsZero() && since.After(clockUnset) && !since.Before(k.Ended) {
-			news.Since = since
+			update.Since = since
 		}
-		isNews := news.Hits != nil || news.Evidence != nil || news.Passed.Total() > 0
-		if !isNews && !news.Since.IsZero() {
+		isNews := update.Hits != nil || update.Evidence != nil || update.Passed.Total() > 0
+		if !isNews && !update.Since.IsZero() {
 			alive, _ := nodes()
 			isNews = all || now.Sub(since) >= time.Duration(h.turn*float64(len(alive))*float64(turnPerNode))
 		}
 		if isNews {
-			h.table.Add(text.key, news)
+			h.table.Add(text.key, update)
 		}
 	}
 }
@@ -192,25 +192,25 @@ func hasGrown(own, known uint64, due bool) bool { return own > known && (due || 
 
 // evidenceNews returns the part of the evidence that the ledger lacks, or nil.
 func evidenceNews(own, known *store.Evidence, due bool) *store.Evidence {
-	news := &store.Evidence{Denied: own.Denied, Opened: own.Opened, Refused: own.Refused, Beyond: own.Beyond}
+	update := &store.Evidence{Denied: own.Denied, Opened: own.Opened, Refused: own.Refused, Beyond: own.Beyond}
 	index := newEvidence(*known)
 	for _, x := range own.Edges {
 		if old := index.edges[x.ShadowKey]; old == nil || hasGrown(x.Count, old.Count, due) {
-			news.Edges = append(news.Edges, x)
+			update.Edges = append(update.Edges, x)
 		}
 	}
 	for _, p := range own.Phases {
 		if old := index.phases[p.Service]; old == nil || (p.Start && !old.Start) || (p.Steady > 0 && old.Steady == 0) {
-			news.Phases = append(news.Phases, p)
+			update.Phases = append(update.Phases, p)
 		}
 	}
 
 	grown := hasGrown(own.Denied, known.Denied, due) || hasGrown(own.Opened, known.Opened, due) ||
 		hasGrown(own.Refused, known.Refused, due) || hasGrown(own.Beyond, known.Beyond, due)
-	if !grown && len(news.Edges)+len(news.Phases) == 0 {
+	if !grown && len(update.Edges)+len(update.Phases) == 0 {
 		return nil
 	}
-	return news
+	return update
 }
 
 // hitsNews returns the counters with a later use than the ledger has. It returns nil if the ledger has a use after recent
@@ -219,18 +219,18 @@ func hitsNews(own, known *store.PolicyHits, recent time.Time) *store.PolicyHits 
 	if len(own.Rules) == 0 && own.Rest.Last.IsZero() {
 		return nil // this node has had no connection for the policy
 	}
-	news := &store.PolicyHits{Rest: own.Rest, Unobserved: own.Unobserved, Resumed: own.Resumed}
+	update := &store.PolicyHits{Rest: own.Rest, Unobserved: own.Unobserved, Resumed: own.Resumed}
 	isNews := own.Unobserved > known.Unobserved+time.Minute
 	isNews = isNews || (own.Rest.Last.After(known.Rest.Last) && !known.Rest.Last.After(recent))
 	known = cloneHits(known) // hitOfRule adds to it
 	for _, r := range own.Rules {
 		if last := hitOfRule(known, directionOfHit(r), r.Index).Last; r.Last.After(last) {
-			news.Rules = append(news.Rules, r)
+			update.Rules = append(update.Rules, r)
 			isNews = isNews || !last.After(recent)
 		}
 	}
 	if !isNews {
 		return nil
 	}
-	return news
+	return update
 }

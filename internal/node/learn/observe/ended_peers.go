@@ -6,12 +6,10 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/resolve"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/store"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
-
-// lingering is how long a pod may keep sending and answering after it was reported as ended.
-const lingering = 30 * time.Second
 
 // endedEnds recognizes a connection from or to the address of a pod that has ended. Clients keep calling such addresses for a
 // while, because they cache the members of a headless Service or scrape them. These calls reach no workload, so they
@@ -107,7 +105,7 @@ func (ob *Observer) formerOwner(p identity.Peer, r *flow.Record) (owner identity
 // policy allows the successor, the connection was closed by the rules from between the two.
 func (ob *Observer) ownerOfClosed(p identity.Peer, r *flow.Record, isAllowed bool) (owner identity.Peer, ended bool) {
 	if isAllowed && p.Workload != nil {
-		earlier := ob.index.NameWithin(p.Addr, r.Time.Add(-lingering), r.Time)
+		earlier := ob.index.NameWithin(p.Addr, r.Time.Add(-resolve.Lingering), r.Time)
 		if earlier.Workload != nil && earlier.Workload.ID != p.Workload.ID {
 			return earlier, true
 		}
@@ -125,5 +123,5 @@ func (ob *Observer) wasReplaced(p identity.Peer, r *flow.Record) bool {
 // answered a packet then.
 func (ob *Observer) isSilent(a netip.Addr, at time.Time) bool {
 	w := ob.index.LastOwner(a, at)
-	return w != nil && ob.index.LastOwner(a, at.Add(-lingering)) == w
+	return w != nil && ob.index.LastOwner(a, at.Add(-resolve.Lingering)) == w
 }

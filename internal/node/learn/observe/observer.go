@@ -64,7 +64,7 @@ type Observer struct {
 	repeaters       procinfo.Finder // has its own CPU budget, so that repeats cannot use up that of new calls
 	foreign         foreignPrograms
 	volumes         volumes
-	achieved        *ledger.Table[achieved] // nil on a single node
+	readiness       *ledger.Table[readiness] // nil on a single node
 	flows           feed.Feed[api.Flow]
 	counters        flowCounters
 	dirty           routine.Flusher
@@ -144,7 +144,7 @@ func New(e env.Env, desired *desired.State, setup *netsetup.Baseline, dp *datapl
 		audit:      e.Audit,
 		hub:        e.Hub,
 		ledger:     e.Ledger,
-		achieved:   ledger.Register(e.Ledger, "achieved", achievedRules),
+		readiness:  ledger.Register(e.Ledger, "achieved", readinessRules),
 		desired:    desired,
 		setup:      setup,
 		dataplane:  dp,
@@ -178,7 +178,7 @@ func (ob *Observer) Run(ctx context.Context) {
 		func(ctx context.Context) { _ = routine.Every(ctx, time.Minute, ob.storeVolumes) },
 		func(ctx context.Context) { _ = routine.Every(ctx, time.Hour, ob.expire) },
 		ob.routinePrune,
-		ob.routineAchieved,
+		ob.routineReadiness,
 		ob.routineRelearn,
 		ob.routineManualRuns,
 		ob.routinePrograms,

@@ -104,9 +104,9 @@ func (ob *Observer) progress(ev *Evidence) (total flow.Progress, services []flow
 		services = append(services, flow.Progress{Service: s, Since: since, StartSeen: started[s], Unseen: 1})
 	}
 
-	ob.recordAchieved(services, ev.Services)
+	ob.recordReadiness(services, ev.Services)
 	for i := range services {
-		services[i] = ob.withAchieved(services[i])
+		services[i] = ob.withReadiness(services[i])
 	}
 	slices.SortFunc(services, func(a, b flow.Progress) int { return resolve.CompareServices(a.Service, b.Service) })
 	return total, services

@@ -15,17 +15,17 @@ import (
 
 // Edges outlast their node, but readiness needs more. Other nodes have its counts only as of their last doubling, and
 // the archive keeps the highest count instead of the sum. The start and the age of a workload are in no edge. So the
-// ledger keeps what each service has achieved.
+// ledger keeps the readiness of each service.
 
 const (
-	// achievedEvery is the interval at which achievements are recorded without a query.
-	achievedEvery = 10 * time.Minute
+	// readinessEvery is the interval at which readiness is recorded without a query.
+	readinessEvery = 10 * time.Minute
 	// enoughUnseen is the highest [flow.Progress.Unseen] of a service whose counts suffice.
 	enoughUnseen = 0.01
 )
 
-// achieved is the part of the progress of a service that must not be lost with a node.
-type achieved struct {
+// readiness is the part of the progress of a service that must not be lost with a node.
+type readiness struct {
 	Day       time.Time `json:"day"`                 // on which it was last confirmed
 	Since     time.Time `json:"since,omitzero"`      // when its first workload was seen
 	StartSeen bool      `json:"startSeen,omitempty"` // of any of its workloads
@@ -38,13 +38,13 @@ type edgeSet struct {
 	Edges   int       `json:"edges"`
 }
 
-var achievedRules = ledger.Rules[achieved]{
-	Merge: achieved.with,
-	Until: func(a achieved) time.Time { return a.Day.Add(flow.QuietEnough + 24*time.Hour) }, // then its edges suffice by their age
+var readinessRules = ledger.Rules[readiness]{
+	Merge: readiness.with,
+	Until: func(a readiness) time.Time { return a.Day.Add(flow.QuietEnough + 24*time.Hour) }, // then its edges suffice by their age
 	Bytes: 4 << 20,
 }
 
-func (a achieved) with(o achieved) achieved {
+func (a readiness) with(o readiness) readiness {
 	a.Day = ordered.Later(a.Day, o.Day)
 	a.Since = ordered.Earlier(cmp.Or(a.Since, o.Since), cmp.Or(o.Since, a.Since))
 	a.StartSeen = a.StartSeen || o.StartSeen
@@ -54,39 +54,39 @@ func (a achieved) with(o achieved) achieved {
 	return a
 }
 
-// routineAchieved records what the services have achieved, also while no user asks, until ctx ends.
-func (ob *Observer) routineAchieved(ctx context.Context) {
-	if ob.achieved == nil {
+// routineReadiness records the readiness of the services, also while no user asks, until ctx ends.
+func (ob *Observer) routineReadiness(ctx context.Context) {
+	if ob.readiness == nil {
 		return
 	}
-	_ = routine.Every(ctx, achievedEvery, func() {
+	_ = routine.Every(ctx, readinessEvery, func() {
 		local := ob.localServices(ob.index.View()) // so that not every node sends every record
 		_, services := flow.ProgressOf(ob.Edges(), nil, ob.now())
 		services = slices.DeleteFunc(services, func(p flow.Progress) bool {
 			_, runsHere := local[p.Service]
 			return !runsHere
 		})
-		ob.recordAchieved(services, local)
+		ob.recordReadiness(services, local)
 	})
 }
 
-// recordAchieved adds the progress of services, and the reports about their workloads, to the ledger.
-func (ob *Observer) recordAchieved(services []flow.Progress, running map[identity.Service]ServiceReport) {
+// recordReadiness adds the progress of services, and the reports about their workloads, to the ledger.
+func (ob *Observer) recordReadiness(services []flow.Progress, running map[identity.Service]ServiceReport) {
 	today := ob.now().UTC().Truncate(24 * time.Hour) // so that a record changes rarely
 	for s, r := range running {
-		ob.achieved.Add(s.String(), achieved{Day: today, Since: r.Since.UTC(), StartSeen: r.StartSeen})
+		ob.readiness.Add(s.String(), readiness{Day: today, Since: r.Since.UTC(), StartSeen: r.StartSeen})
 	}
 	for _, p := range services {
 		if p.EnoughTraffic && p.Unseen <= enoughUnseen && ob.now().Sub(p.LastNew) < flow.QuietEnough {
-			ob.achieved.Add(p.Service.String(), achieved{Day: today, Enough: edgeSet{p.LastNew.UTC(), p.Edges}})
+			ob.readiness.Add(p.Service.String(), readiness{Day: today, Enough: edgeSet{p.LastNew.UTC(), p.Edges}})
 		}
 	}
 }
 
-// withAchieved returns the progress of a service, raised to what it has achieved before. Counts that sufficed once do so
+// withReadiness returns the progress of a service, raised to its earlier readiness. Counts that sufficed once do so
 // until it has a new edge.
-func (ob *Observer) withAchieved(p flow.Progress) flow.Progress {
-	a := ob.achieved.Get(p.Service.String())
+func (ob *Observer) withReadiness(p flow.Progress) flow.Progress {
+	a := ob.readiness.Get(p.Service.String())
 	if p.Edges > 0 && p.Edges <= a.Enough.Edges && !p.LastNew.After(a.Enough.LastNew) {
 		p.EnoughTraffic = true
 		p.Unseen = min(p.Unseen, enoughUnseen)

@@ -35,7 +35,7 @@ func (ob *Observer) waiver(state *desired.Snapshot, c *Call, d policy.Decision) 
 	case d.Ingress.Verdict != policy.Allow:
 		return waiverOfMode(state, serverMode(state, c))
 	}
-	lasting := state.Lasting()
+	lasting := state.Permanent()
 	if lasting != state && d.Verdict == policy.Allow && lasting.Decide(c.Connection()).Verdict != policy.Allow {
 		return flow.ByTemporaryRule
 	}

@@ -71,7 +71,7 @@ func splitLookups(c *Call, state *desired.Snapshot) (allowed, denied [][]string)
 	conn := c.Connection()
 	for _, names := range all {
 		conn.Names = names
-		if state.Lasting().DecideSide(conn, policy.Egress).Verdict == policy.Allow {
+		if state.Permanent().DecideSide(conn, policy.Egress).Verdict == policy.Allow {
 			allowed = append(allowed, names)
 		} else {
 			denied = append(denied, names)

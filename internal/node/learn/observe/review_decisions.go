@@ -27,7 +27,7 @@ func (ob *Observer) Review(ctx context.Context) (api.Review, error) {
 			out.Unseen = append(out.Unseen, dependencyRow(d))
 		}
 	}
-	lasting := ob.desired.Snapshot().At(ev.View).WithoutQuarantines().Lasting()
+	lasting := ob.desired.Snapshot().At(ev.View).WithoutQuarantines().Permanent()
 	out.Upstreams = patch.UpstreamsWithoutRule(ev.View, ev.Edges, lasting.World().Judge)
 
 	pools := ev.heldPools()

@@ -57,7 +57,7 @@ func (ob *Observer) reviewRow(ev *Evidence, e *flow.Edge) api.HeldEdge {
 	case known && decision.Verdict != policy.Allow:
 		row.State = stateDenied
 		row.Reason = cmp.Or(e.Held, requestReason(e, decision))
-		row.Futile = ob.isFutile(ev, e)
+		row.Futile = ob.reachesNoServer(ev, e)
 	}
 	if isPending := row.State == stateHeld || row.State == stateAlerted; isPending && lacksOnlyRule(e, &row) {
 		services := strings.Join(directory.WordsOf(ev.View).Names(row.DeniedBy), " or ")
@@ -175,8 +175,8 @@ func (ob *Observer) shadowDeniers(view *identity.View, e *flow.Edge) []string {
 	return deniedBy(e, d, known)
 }
 
-// isFutile reports whether a denied edge would reach no server even if it were allowed.
-func (ob *Observer) isFutile(ev *Evidence, e *flow.Edge) bool {
+// reachesNoServer reports whether a denied edge would reach no server even if it were allowed.
+func (ob *Observer) reachesNoServer(ev *Evidence, e *flow.Edge) bool {
 	if e.Server.Addr.IsValid() {
 		return ob.index.LastOwner(e.Server.Addr, e.Last) != nil
 	}
@@ -193,13 +193,13 @@ func (ob *Observer) isFutile(ev *Evidence, e *flow.Edge) bool {
 // lastingDecision evaluates an edge without quarantines and without the rules that expire. It returns the first denial
 // among the workloads of its ends, and false if an end is unknown.
 func (ob *Observer) lastingDecision(view *identity.View, e *flow.Edge) (d policy.Decision, known bool) {
-	return decideEdge(ob.desired.Snapshot().At(view).WithoutQuarantines().Lasting(), e)
+	return decideEdge(ob.desired.Snapshot().At(view).WithoutQuarantines().Permanent(), e)
 }
 
 // decideOutsideClients is like lastingDecision, without the addresses that a user has denied. denied is the value of
 // [api.HeldEdge.Addresses].
 func (ob *Observer) decideOutsideClients(view *identity.View, e *flow.Edge) (d policy.Decision, denied []string, known bool) {
-	s := ob.desired.Snapshot().At(view).WithoutQuarantines().Lasting()
+	s := ob.desired.Snapshot().At(view).WithoutQuarantines().Permanent()
 	world, seen := s.World(), resolve.SeenEdge(view, e)
 	world.Outcome = nil // regardless of modes
 	seen.Clients = impact.WithoutBanned(s.Policies.Set, &seen)

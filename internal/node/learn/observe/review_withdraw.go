@@ -112,8 +112,8 @@ type reversal struct {
 }
 
 func newReversal(current *state.State, previous *desired.Policies, reverted []changes.Identity) *reversal {
-	r := &reversal{after: current.Lasting(), previous: previous, reverted: reverted, accepting: map[string]bool{}}
-	r.before = current.With(previous, current.Modes).Lasting()
+	r := &reversal{after: current.Permanent(), previous: previous, reverted: reverted, accepting: map[string]bool{}}
+	r.before = current.With(previous, current.Modes).Permanent()
 	for _, x := range state.DiffPolicies(previous.ByRef, current.Policies.ByRef) {
 		if x.Before != nil && !x.Shadow && anyAccepted(&x.Before.Policy, reasons.Allowed(&x.Before.Policy)) {
 			r.accepting[x.Namespace] = true

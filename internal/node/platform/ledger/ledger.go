@@ -3,7 +3,7 @@
 //
 // Records are keyed by their subject, and merge idempotently in any order. Their number therefore does not grow with the
 // nodes that a cluster has had, and nothing happens when a node is removed, so that needs no warning. An addition is
-// broadcast as news. A node that missed it, or joined later, gets it by comparing its copy with another one (sync.go).
+// broadcast as an update. A node that missed it, or joined later, gets it by comparing its copy with another one (sync.go).
 //
 // Learned edges have their own archive, whose protocol earlier releases share. Those releases ignore the ledger.
 //
@@ -49,7 +49,7 @@ type Ledger struct {
 	mu      sync.Mutex      // also guards the tables
 	sums    [buckets]uint64 // the XOR of the records' sums
 	dirty   map[entryID]bool
-	news    newsQueue
+	updates updateQueue
 	dropped int // records that exceeded a limit since the last save
 }
 
@@ -81,7 +81,7 @@ func New(s *store.Store, hub *fanout.Hub, log *slog.Logger, now func() time.Time
 		flusher: routine.NewFlusher(),
 		tables:  map[string]*table{},
 		dirty:   map[entryID]bool{},
-		news:    newsQueue{filled: make(chan struct{}, 1)},
+		updates: updateQueue{filled: make(chan struct{}, 1)},
 	}
 	l.pull = fanout.RegisterPlain(hub, "ledger", rpc.JSON, l.onPull)
 	return l

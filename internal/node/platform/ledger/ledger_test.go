@@ -56,21 +56,21 @@ func TestNewsAndPull(t *testing.T) {
 	a, b := newCopy(nil, &now, 8<<20), newCopy(nil, &now, 8<<20)
 	b.peer = a
 	a.notes.Add("sent", note{Text: "x"})
-	a.notes.Note("unsent", note{Text: "x"})
-	batch, _ := a.TakeNews()
-	b.Hear(append([]byte("{\n"+`{"kind":"later","key":"k","value":1}`+"\n"+`{"kind":"notes","key":"k","value":1}`+"\n"), batch...))
+	a.notes.AddLocal("unsent", note{Text: "x"})
+	batch, _ := a.TakeUpdates()
+	b.Receive(append([]byte("{\n"+`{"kind":"later","key":"k","value":1}`+"\n"+`{"kind":"notes","key":"k","value":1}`+"\n"), batch...))
 	if b.keys() != "sent" {
 		t.Errorf("heard %q, want only the valid addition", b.keys())
 	}
 	b.notes.Add("sent", note{Text: "a"})
-	if batch, _ := b.TakeNews(); batch != nil {
-		t.Errorf("news %s, although no record has changed", batch)
+	if batch, _ := b.TakeUpdates(); batch != nil {
+		t.Errorf("updates %s, although no record has changed", batch)
 	}
 
 	for i := range 40 {
 		a.notes.Add(fmt.Sprint(i), note{Text: strings.Repeat("x", 100<<10)})
 	}
-	if batch, overflowed := a.TakeNews(); batch != nil || !overflowed {
+	if batch, overflowed := a.TakeUpdates(); batch != nil || !overflowed {
 		t.Errorf("large additions: a batch of %d bytes, overflowed %t", len(batch), overflowed)
 	}
 	b.CatchUp(t.Context(), map[uint64]string{a.Sum(): "peer"})

@@ -92,8 +92,8 @@ func Register[V any](l *Ledger, kind string, rules Rules[V]) *Table[V] {
 // what is new.
 func (t *Table[V]) Add(key string, v V) { t.add(key, v, true) }
 
-// Note is like Add, for a value that the running nodes learn by themselves. It is not sent.
-func (t *Table[V]) Note(key string, v V) { t.add(key, v, false) }
+// AddLocal is like Add, for a value that the running nodes learn by themselves. It is not sent.
+func (t *Table[V]) AddLocal(key string, v V) { t.add(key, v, false) }
 
 func (t *Table[V]) add(key string, v V, isNews bool) {
 	if t == nil {
@@ -109,7 +109,7 @@ func (t *Table[V]) add(key string, v V, isNews bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if e := (entry{t.kind, key, raw}); l.mergeLocked(e) && isNews {
-		l.news.add(e)
+		l.updates.add(e)
 	}
 }
 

@@ -110,7 +110,7 @@ func (q *Service) Lookups(ctx context.Context) (api.Lookups, error) {
 			members[e.Service.String()] = list[:1]
 		}
 	}
-	lasting := effect.Lasting(current.Policies.Set)
+	lasting := effect.Permanent(current.Policies.Set)
 	universe := effect.NewUniverse(current.View, lasting)
 
 	blocked := impact.BlockedNames(current, q.Observer.Edges())

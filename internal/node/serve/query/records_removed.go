@@ -8,7 +8,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/history"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/features/historystore"
-	"github.com/bulkhead-firewall/bulkhead/internal/node/learn/lives"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/learn/removednodes"
 	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
 )
 
@@ -18,7 +18,7 @@ import (
 type lostPart struct {
 	filter *history.Filter
 	nodes  historystore.Nodes
-	lives  []lives.Life // that have ended, among those nodes
+	lives  []removednodes.Life // that have ended, among those nodes
 
 	historystore.Answer
 	failed  bool // the store did
@@ -44,7 +44,7 @@ func (q *Service) readLost(ctx context.Context, filter *history.Filter, node str
 			p.nodes.Before[name] = time.Time{}
 		}
 	}
-	for _, life := range q.Lives.Ended() {
+	for _, life := range q.RemovedNodes.Ended() {
 		if selected(life.Node) && life.Overlaps(filter.Since) && !(filter.Removed && members[life.Node]) {
 			p.lives = append(p.lives, life)
 		}
@@ -80,7 +80,7 @@ func (q *Service) isRemoved(node string, p *lostPart) bool {
 		return false
 	}
 	stored := len(p.Exports)+len(p.Calls)+len(p.Protection)+len(p.Changes) > 0 || !p.filter.Page.IsZero()
-	return stored || slices.ContainsFunc(q.Lives.Ended(), func(l lives.Life) bool { return l.Node == node })
+	return stored || slices.ContainsFunc(q.RemovedNodes.Ended(), func(l removednodes.Life) bool { return l.Node == node })
 }
 
 // span includes both of its ends. It is empty if last is not after first.
@@ -101,7 +101,7 @@ func (s span) without(other span) (out []span) {
 }
 
 // stored returns the time in which the store has all rows of a life.
-func (p *lostPart) stored(life *lives.Life) (s span) {
+func (p *lostPart) stored(life *removednodes.Life) (s span) {
 	if life.Expired() && len(p.Exports) > 0 { // the store has these nodes as far back as it has any
 		first := slices.MinFunc(p.Exports, func(a, b historystore.Export) int { return a.First.Compare(b.First) })
 		return span{first.First, life.Seen}
@@ -153,13 +153,13 @@ func (q *Service) gapsWith(p *lostPart, reported []api.Gap) []api.Gap {
 		for _, g := range life.Gaps(f.Kind) {
 			add(&lost, g, stored)
 		}
-		if f.Kind != api.RecordProtection && life.Born.After(f.Since) && q.Lives.IsFirst(life) {
+		if f.Kind != api.RecordProtection && life.Born.After(f.Since) && q.RemovedNodes.IsFirst(life) {
 			add(&lost, api.Gap{Last: life.Born, Node: life.Node, Reason: api.GapUnrecorded}, span{})
 		}
 	}
 	for _, e := range p.Exports {
 		before, isMember := p.nodes.Before[e.Node]
-		if !e.Stopped && (!isMember || e.Last.Before(before)) && !q.Lives.Knows(e.Node, e.Born) {
+		if !e.Stopped && (!isMember || e.Last.Before(before)) && !q.RemovedNodes.Knows(e.Node, e.Born) {
 			add(&lost, e.Tail(f.Kind, q.Config.History.Interval), span{})
 		}
 	}

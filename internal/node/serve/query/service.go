@@ -18,9 +18,9 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/protection"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/features/historystore"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/features/shadow"
-	"github.com/bulkhead-firewall/bulkhead/internal/node/learn/lives"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/learn/observe"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/learn/record"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/learn/removednodes"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/env"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/fanout"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/serve/httpserve"
@@ -38,23 +38,23 @@ type Service struct {
 // Options are the dependencies of the [Service].
 type Options struct {
 	env.Env
-	Pipeline   *alerting.Pipeline
-	Delivery   *delivery.Sinks
-	Desired    *desired.State
-	Dataplane  *dataplane.Manager
-	Attach     *attach.Handler
-	Host       *hostnet.Monitor
-	Observer   *observe.Observer
-	History    *record.Recorder
-	Lives      *lives.Tracker
-	Shadows    *shadow.Tracker
-	Alerting   *alerting.Manager
-	Outage     *outage.Monitor
-	Kubernetes *kubesync.API
-	Inventory  *kubesync.Inventory
-	Cluster    *cluster.Member
-	HTTP       *httpserve.Server
-	Protection *protection.Survey
+	Pipeline     *alerting.Pipeline
+	Delivery     *delivery.Sinks
+	Desired      *desired.State
+	Dataplane    *dataplane.Manager
+	Attach       *attach.Handler
+	Host         *hostnet.Monitor
+	Observer     *observe.Observer
+	History      *record.Recorder
+	RemovedNodes *removednodes.Tracker
+	Shadows      *shadow.Tracker
+	Alerting     *alerting.Manager
+	Outage       *outage.Monitor
+	Kubernetes   *kubesync.API
+	Inventory    *kubesync.Inventory
+	Cluster      *cluster.Member
+	HTTP         *httpserve.Server
+	Protection   *protection.Survey
 
 	HistoryStore *historystore.Store // nil without one
 }

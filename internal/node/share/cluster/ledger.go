@@ -16,17 +16,17 @@ import (
 // workload. Every node merges them when they arrive, so they are withdrawn soon.
 
 const (
-	// newsKey is the key prefix of a batch of news. No edge ID begins with "@".
-	newsKey = "@news "
+	// updatesKey is the key prefix of a batch of updates. No edge ID begins with "@".
+	updatesKey = "@news "
 	// newsSlots is the number of batches that stay published. A node that misses more gets them from its next pull.
 	newsSlots = 8
 	// newsPause is the least time between two batches, and newsLife the time after the last one until all are withdrawn.
 	newsPause = 500 * time.Millisecond
 	newsLife  = time.Minute
 
-	// heirs is the number of nodes that fetch the ledger of a stopping daemon, and heirsWait how long that may take.
-	heirs     = 3
-	heirsWait = time.Second
+	// recipients is the number of nodes that fetch the ledger of a stopping daemon, and recipientsWait how long that may take.
+	recipients     = 3
+	recipientsWait = time.Second
 )
 
 // routineNews publishes the additions to the ledger until ctx ends.
@@ -40,8 +40,8 @@ func (c *Member) routineNews(ctx context.Context) error {
 			for i := range newsSlots {
 				c.writeNews(i, nil)
 			}
-		case <-c.ledger.HasNews():
-			batch, overflowed := c.ledger.TakeNews()
+		case <-c.ledger.HasUpdates():
+			batch, overflowed := c.ledger.TakeUpdates()
 			if overflowed {
 				c.edges.overflowed.Store(true) // routineHandover makes the others pull
 			}
@@ -57,29 +57,29 @@ func (c *Member) routineNews(ctx context.Context) error {
 
 // writeNews publishes a batch; nil withdraws the one in that slot.
 func (c *Member) writeNews(slot int, batch []byte) {
-	_, err := c.State.Write(gossip.Edges, gossip.Entry{Key: newsKey + strconv.Itoa(slot), Value: batch})
+	_, err := c.State.Write(gossip.Edges, gossip.Entry{Key: updatesKey + strconv.Itoa(slot), Value: batch})
 	c.health.WarnIf("cluster ledger", err != nil, "this node's evidence and alerts reach other nodes late: %v", err)
 	c.journal.markDirty()
 }
 
-// receiveNews merges a changed entry of a node's edges if it is a batch of news.
-func (c *Member) receiveNews(x gossip.Change) {
-	if !strings.HasPrefix(x.Key, newsKey) {
+// receiveUpdates merges a changed entry of a node's edges if it is a batch of updates.
+func (c *Member) receiveUpdates(x gossip.Change) {
+	if !strings.HasPrefix(x.Key, updatesKey) {
 		return
 	}
 	if batch, exists := c.State.Entry(x.Owner, gossip.Edges, x.Key); exists {
-		c.ledger.Hear(batch)
+		c.ledger.Receive(batch)
 	}
 }
 
-// offerLedger makes a few nodes fetch the ledger before this daemon stops, because its last news may not reach them.
+// offerLedger makes a few nodes fetch the ledger before this daemon stops, because its last updates may not reach them.
 func (c *Member) offerLedger() {
 	nodes, _ := c.Peers()
 	if c.ledger.Sum() == 0 {
 		return
 	}
 	rand.Shuffle(len(nodes), func(i, j int) { nodes[i], nodes[j] = nodes[j], nodes[i] })
-	ctx, cancel := context.WithTimeout(c.life, heirsWait)
+	ctx, cancel := context.WithTimeout(c.life, recipientsWait)
 	defer cancel()
-	fanout.Each(ctx, nodes[:min(len(nodes), heirs)], func(ctx context.Context, node string) { _, _ = c.calls.offer.Ask(ctx, node, nil) })
+	fanout.Each(ctx, nodes[:min(len(nodes), recipients)], func(ctx context.Context, node string) { _, _ = c.calls.offer.Ask(ctx, node, nil) })
 }

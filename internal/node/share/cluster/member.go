@@ -48,7 +48,7 @@ type Member struct {
 	hub        *fanout.Hub
 	reports    fanout.Recent[observe.Report]
 	ledger     *ledger.Ledger
-	setups     *ledger.Table[keptSetup]
+	setups     *ledger.Table[retainedSetup]
 	calls      calls
 	journal    *journal
 	adjust     func(*gossip.Config) // nil except in simulations
@@ -179,7 +179,7 @@ func (c *Member) applyChanges() {
 		case x.Kind == gossip.Endpoints:
 			endpoints = append(endpoints, x)
 		default:
-			c.receiveNews(x)
+			c.receiveUpdates(x)
 		}
 	}
 	c.noteModes(keys)

@@ -52,8 +52,8 @@ func (c *Member) receiveSetup(owner, key string) {
 	}
 }
 
-// keptSetup is the ledger's record of the network setup of a service, for the nodes that join later.
-type keptSetup struct {
+// retainedSetup is the ledger's record of the network setup of a service, for the nodes that join later.
+type retainedSetup struct {
 	Changes []string  `json:"changes"` // sorted
 	Day     time.Time `json:"day"`     // on which a node last published or received it
 }
@@ -63,18 +63,18 @@ const (
 	keepSetupFor   = 400 * 24 * time.Hour
 )
 
-var setupRules = ledger.Rules[keptSetup]{
-	Merge: func(a, b keptSetup) keptSetup {
+var setupRules = ledger.Rules[retainedSetup]{
+	Merge: func(a, b retainedSetup) retainedSetup {
 		changes := netsetup.WithoutSuperseded(ordered.Union(a.Changes, b.Changes))
-		return keptSetup{Changes: changes[:min(len(changes), maxKeptChanges)], Day: ordered.Later(a.Day, b.Day)}
+		return retainedSetup{Changes: changes[:min(len(changes), maxKeptChanges)], Day: ordered.Later(a.Day, b.Day)}
 	},
-	Until: func(s keptSetup) time.Time { return s.Day.Add(keepSetupFor) },
+	Until: func(s retainedSetup) time.Time { return s.Day.Add(keepSetupFor) },
 	Bytes: 1 << 20,
 }
 
 func (c *Member) keepSetup(service string, changes []string) {
 	if changes = slices.DeleteFunc(slices.Clone(changes), func(s string) bool { return s == "" }); len(changes) > 0 {
-		c.setups.Note(service, keptSetup{Changes: changes, Day: c.now().UTC().Truncate(24 * time.Hour)})
+		c.setups.AddLocal(service, retainedSetup{Changes: changes, Day: c.now().UTC().Truncate(24 * time.Hour)})
 	}
 }
 

@@ -42,7 +42,7 @@ func (h *history) keep(c api.ObjectChange, size int) {
 			}
 		}
 	}
-	h.kept.Note(strconv.FormatUint(c.Number, 10), c)
+	h.kept.AddLocal(strconv.FormatUint(c.Number, 10), c)
 }
 
 // KeptChanges returns the changes that any node has seen, including removed ones, newest first.

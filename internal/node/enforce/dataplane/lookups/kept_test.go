@@ -28,8 +28,8 @@ func TestLookupsOfRemovedNode(t *testing.T) {
 	removed.add("shop/web", "optional.example", absent)
 	store(removed)
 	h, to := newNode()
-	news, _ := from.TakeNews()
-	to.Hear(news)
+	updates, _ := from.TakeUpdates()
+	to.Receive(updates)
 
 	now = now.Add(keepFor + time.Hour)
 	h.kept.Add("shop/web", Record{Started: now.AddDate(1, 0, 0)}) // from a node with a wrong clock

@@ -55,7 +55,7 @@ func TestReimagedNode(t *testing.T) {
 	}
 }
 
-// TestAlertsArriveWhileNodesWork exchanges news while each node stores its ledger and raises alerts.
+// TestAlertsArriveWhileNodesWork exchanges updates while each node stores its ledger and raises alerts.
 func TestAlertsArriveWhileNodesWork(t *testing.T) {
 	p := newPool(t)
 	p.add("a")

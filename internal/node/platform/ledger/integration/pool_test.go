@@ -32,7 +32,7 @@ func addrOf(app string) netip.Addr {
 	return netip.AddrFrom4([4]byte{192, 0, 2, byte(1 + slices.Index(apps, app))})
 }
 
-// pool has real nodes with one clock. It carries their calls and news itself, so that no test waits for gossip.
+// pool has real nodes with one clock. It carries their calls and updates itself, so that no test waits for gossip.
 type pool struct {
 	t     *testing.T
 	dir   string
@@ -167,10 +167,10 @@ func (p *pool) pass(d time.Duration) {
 func (m *member) sendNews() (bytes int) {
 	m.Shadows.HandOver(false)
 	m.Alerting.StoreAlerts()
-	for batch, _ := m.Ledger.TakeNews(); batch != nil; batch, _ = m.Ledger.TakeNews() {
+	for batch, _ := m.Ledger.TakeUpdates(); batch != nil; batch, _ = m.Ledger.TakeUpdates() {
 		bytes += len(batch)
 		for _, other := range m.pool.nodes {
-			other.Ledger.Hear(batch)
+			other.Ledger.Receive(batch)
 		}
 	}
 	return bytes

@@ -60,7 +60,7 @@ func TestReplacements(t *testing.T) {
 		}
 	}
 	if slices.Max(sizes) > sizes[0]*21/20 || slices.Max(traffic) > traffic[0]*21/20 {
-		t.Errorf("for each 50 replacements: a ledger of %v bytes, and %v bytes of news; want no growth", sizes, traffic)
+		t.Errorf("for each 50 replacements: a ledger of %v bytes, and %v bytes of updates; want no growth", sizes, traffic)
 	}
 	if slices.Max(memory) > memory[0]*21/20 {
 		t.Errorf("after each 50 replacements: %v bytes of memory; want no growth", memory)

@@ -60,13 +60,13 @@ func TestKilledNode(t *testing.T) {
 
 	c.down = nil
 	c.at(20)
-	for _, from := range names[1:] { // not all of them are its keepers
+	for _, from := range names[1:] { // not all of them are its replicas
 		c.reports(from, "shop/db", "0-10 enforced", "10-15 unknown", "15-20 enforced", "0-15 a removed")
 		c.reports(from, "shop/web", "0-20 enforced")
 	}
 }
 
-func TestNodeEndsWithItsKeepers(t *testing.T) {
+func TestNodeEndsWithItsReplicas(t *testing.T) {
 	c := newCluster(t, "", "a", "b", "c", "d", "e", "f")
 	c.run("a", "db", false)
 	c.at(10)
@@ -168,11 +168,11 @@ func TestLastServices(t *testing.T) {
 
 	c.at(15)
 	for name, n := range c.alive {
-		if _, _, complete := n.Lives.LastServices("a"); complete {
+		if _, _, complete := n.RemovedNodes.LastServices("a"); complete {
 			t.Errorf("on %s: complete, although a daemon without a cluster exchanges no summaries", name)
 		}
 		n.Query.Config.Cluster = &config.Cluster{}
-		services, until, complete := n.Lives.LastServices("a")
+		services, until, complete := n.RemovedNodes.LastServices("a")
 		if got := fmt.Sprint(services); got != "[shop/brief shop/db shop/late]" || !until.Equal(minute(10)) || !complete {
 			t.Errorf("on %s: got %s as of %v, complete: %t; want brief, db and late as of minute 10", name, got, until, complete)
 		}

@@ -1,4 +1,4 @@
-package lives
+package removednodes
 
 import (
 	"cmp"
@@ -23,7 +23,7 @@ type Life struct {
 	Node string    `json:"node"`
 	Born time.Time `json:"born,omitzero"` // see record.Progress; zero if its daemon never answered
 
-	Summary summary `json:"summary,omitzero"` // by the node itself; zero if it has reached no keeper
+	Summary summary `json:"summary,omitzero"` // by the node itself; zero if it has reached no replica
 
 	// The other nodes write these.
 	First    time.Time `json:"first"`

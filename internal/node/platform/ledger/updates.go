@@ -8,26 +8,26 @@ import (
 )
 
 const (
-	// maxNews limits the bytes of one batch of news.
-	maxNews = 16 << 10
+	// maxUpdates limits the bytes of one batch of updates.
+	maxUpdates = 16 << 10
 	// maxQueued limits the batches that wait.
 	maxQueued = 4
 )
 
-// newsQueue has the additions of this node that were not sent yet, one per line.
-type newsQueue struct {
+// updateQueue has the additions of this node that were not sent yet, one per line.
+type updateQueue struct {
 	batches    [][]byte
 	overflowed bool
 	filled     chan struct{} // size 1
 }
 
-func (q *newsQueue) add(e entry) {
+func (q *updateQueue) add(e entry) {
 	line, _ := json.Marshal(e) // its value is valid JSON
 	line = append(line, '\n')
 	switch last := len(q.batches) - 1; {
-	case last >= 0 && len(q.batches[last])+len(line) <= maxNews:
+	case last >= 0 && len(q.batches[last])+len(line) <= maxUpdates:
 		q.batches[last] = append(q.batches[last], line...)
-	case len(line) <= maxNews && len(q.batches) < maxQueued:
+	case len(line) <= maxUpdates && len(q.batches) < maxQueued:
 		q.batches = append(q.batches, line)
 	default:
 		q.overflowed = true
@@ -35,15 +35,15 @@ func (q *newsQueue) add(e entry) {
 	routine.Wake(q.filled)
 }
 
-// HasNews returns a channel that is signaled when [Ledger.TakeNews] may have something to return.
-func (l *Ledger) HasNews() <-chan struct{} { return l.news.filled }
+// HasUpdates returns a channel that is signaled when [Ledger.TakeUpdates] may have something to return.
+func (l *Ledger) HasUpdates() <-chan struct{} { return l.updates.filled }
 
-// TakeNews returns the next batch for [Ledger.Hear] on the other nodes, or nil. overflowed means that some additions fit
+// TakeUpdates returns the next batch for [Ledger.Receive] on the other nodes, or nil. overflowed means that some additions fit
 // into no batch, so that the others should pull this copy.
-func (l *Ledger) TakeNews() (batch []byte, overflowed bool) {
+func (l *Ledger) TakeUpdates() (batch []byte, overflowed bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	q := &l.news
+	q := &l.updates
 	if len(q.batches) > 0 {
 		batch, q.batches = q.batches[0], q.batches[1:]
 	}
@@ -54,8 +54,8 @@ func (l *Ledger) TakeNews() (batch []byte, overflowed bool) {
 	return batch, overflowed
 }
 
-// Hear merges the news of another node. It skips lines that it cannot read.
-func (l *Ledger) Hear(batch []byte) {
+// Receive merges the updates of another node. It skips lines that it cannot read.
+func (l *Ledger) Receive(batch []byte) {
 	for line := range bytes.Lines(batch) {
 		var e entry
 		if json.Unmarshal(line, &e) == nil {

@@ -15,9 +15,9 @@ import (
 // keepEnded is how long the ledger remembers that a text has ended. A node that is absent for longer has been forgotten.
 const keepEnded = 7 * 24 * time.Hour
 
-// kept is the ledger's record of one text of a policy or shadow: what any node has counted, including removed ones.
+// retained is the ledger's record of one text of a policy or shadow: what any node has counted, including removed ones.
 // Except for Passed, a count is the highest of any one node.
-type kept struct {
+type retained struct {
 	// Ended is when the text was last replaced or removed. The rest of the record is about the time after that.
 	Ended time.Time `json:"ended,omitzero"`
 	// Since is when the first node began to count.
@@ -36,7 +36,7 @@ type schedule struct {
 	Node  string `json:"node"`
 }
 
-var keptRules = ledger.Rules[kept]{Merge: mergeKept, Until: kept.until, Bytes: 8 << 20}
+var retainedRules = ledger.Rules[retained]{Merge: mergeRetained, Until: retained.until, Bytes: 8 << 20}
 
 // keptKey returns the key of a text in the ledger.
 func keptKey(ref store.PolicyRef, text store.Hash) string {
@@ -44,19 +44,19 @@ func keptKey(ref store.PolicyRef, text store.Hash) string {
 }
 
 // until returns zero while the text is in use: the longer a rule is idle, the more its record matters.
-func (k kept) until() time.Time {
+func (k retained) until() time.Time {
 	if !k.Since.IsZero() || k.Ended.IsZero() {
 		return time.Time{}
 	}
 	return k.Ended.Add(keepEnded)
 }
 
-func mergeKept(a, b kept) kept {
+func mergeRetained(a, b retained) retained {
 	switch {
 	case a.Ended.After(b.Ended):
 		return a
 	case b.Ended.After(a.Ended):
-		a = kept{Ended: b.Ended}
+		a = retained{Ended: b.Ended}
 	}
 
 	a.Since = earliest(a.Since, b.Since)

@@ -79,7 +79,7 @@ func (c *cluster) start(name, dir string) {
 	})
 	n.Hub.Connect(transport{c, name})
 	n.History.Connect(record.Hooks{
-		Identify: n.Observer.OpenCalls, HasElder: n.Lives.HasElder,
+		Identify: n.Observer.OpenCalls, HasElder: n.RemovedNodes.HasElder,
 		Open: func(string) ([]flow.Record, bool) { return nil, true },
 		Rules: func(id string) (dataplane.Confirmed, bool) {
 			return dataplane.Confirmed{Policies: n.Desired.Snapshot().Policies.Set, Mode: policy.Enforce, Started: c.now.Add(-time.Minute)}, true
@@ -98,7 +98,7 @@ func (c *cluster) at(minutes int) *cluster {
 	c.now = minute(minutes)
 	for range 2 {
 		for _, name := range slices.Sorted(maps.Keys(c.alive)) {
-			c.alive[name].Lives.Round(c.t.Context())
+			c.alive[name].RemovedNodes.Round(c.t.Context())
 		}
 	}
 	return c
@@ -120,7 +120,7 @@ func (c *cluster) run(name, app string, adopted bool) (end func()) {
 }
 
 func (c *cluster) leave(name string) {
-	c.alive[name].Lives.Stop(c.t.Context())
+	c.alive[name].RemovedNodes.Stop(c.t.Context())
 	delete(c.alive, name)
 }
 

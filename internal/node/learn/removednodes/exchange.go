@@ -1,4 +1,4 @@
-package lives
+package removednodes
 
 import (
 	"cmp"
@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	// keepers is the number of nodes that have the summary of a running node.
-	keepers = 3
+	// replicas is the number of nodes that have the summary of a running node.
+	replicas = 3
 	// buckets is the number of parts in which two trackers are compared.
 	buckets = 64
 	// responseSize is the sum of Life.size from which a response gets no further bucket.
@@ -24,7 +24,7 @@ const (
 
 var errNoHistory = errors.New("it records no history yet")
 
-// message introduces a node. Its keepers also get the summary, and the response has none.
+// message introduces a node. Its replicas also get the summary, and the response has none.
 type message struct {
 	Born    time.Time `json:"born"`
 	Summary summary   `json:"summary,omitzero"`
@@ -48,8 +48,8 @@ func (l *Tracker) registerCalls() {
 	l.fetch = fanout.RegisterPlain(l.env.Hub, "lives", rpc.JSON, l.onRequest)
 }
 
-// keepersOf selects by rendezvous hashing, so that a change of membership replaces few keepers.
-func keepersOf(node string, members map[string]bool) []string {
+// replicasOf selects by rendezvous hashing, so that a change of membership replaces few replicas.
+func replicasOf(node string, members map[string]bool) []string {
 	scores := map[string]uint64{}
 	for other, alive := range members {
 		if alive && other != node {
@@ -57,7 +57,7 @@ func keepersOf(node string, members map[string]bool) []string {
 		}
 	}
 	ranked := slices.SortedFunc(maps.Keys(scores), func(a, b string) int { return cmp.Compare(scores[a], scores[b]) })
-	return ranked[:min(len(ranked), keepers)]
+	return ranked[:min(len(ranked), replicas)]
 }
 
 // send sends a message, and notes the life of its receiver.
@@ -192,9 +192,9 @@ func (l *Tracker) pullEnded(ctx context.Context, members map[string]bool) {
 	l.mu.Unlock()
 
 	fanout.Each(ctx, ended, func(ctx context.Context, node string) {
-		fanout.Each(ctx, keepersOf(node, members), func(ctx context.Context, keeper string) {
-			if keeper != l.env.Config.Node {
-				_ = l.pull(ctx, keeper, node)
+		fanout.Each(ctx, replicasOf(node, members), func(ctx context.Context, replica string) {
+			if replica != l.env.Config.Node {
+				_ = l.pull(ctx, replica, node)
 			}
 		})
 	})

@@ -1,10 +1,10 @@
-// Package lives keeps a summary of the history of each node that has left the cluster: when it ran which service, and
+// Package removednodes keeps a summary of the history of each node that has left the cluster: when it ran which service, and
 // with what protection. A report can then name the calls that it lacks, and still show that a service was protected.
 //
-// A node may end without a warning, so it keeps sending its summary to a few keepers (exchange.go). The others know only
-// that it exists. When it stops answering, they fetch the summary from its keepers, and from then on all nodes have it,
-// including those that join later. If the keepers end together with the node, its whole life is a gap for all services.
-package lives
+// A node may end without a warning, so it keeps sending its summary to a few replicas (exchange.go). The others know only
+// that it exists. When it stops answering, they fetch the summary from its replicas, and from then on all nodes have it,
+// including those that join later. If the replicas end together with the node, its whole life is a gap for all services.
+package removednodes
 
 import (
 	"context"

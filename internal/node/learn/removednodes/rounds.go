@@ -1,4 +1,4 @@
-package lives
+package removednodes
 
 import (
 	"context"
@@ -28,7 +28,7 @@ type rounds struct {
 
 	summary  summary
 	revision uint64   // of the history in summary
-	keepers  []string // that have summary
+	replicas []string // that have summary
 
 	pulls     backoff
 	greetings map[string]backoff // of the members that have not answered
@@ -113,7 +113,7 @@ func (l *Tracker) greet(ctx context.Context, members map[string]bool) {
 	fanout.Each(ctx, due, func(ctx context.Context, node string) { _ = l.send(ctx, node, m) }) // it stays in waiting
 }
 
-// sendSummary brings the keepers up to date.
+// sendSummary brings the replicas up to date.
 func (l *Tracker) sendSummary(ctx context.Context, members map[string]bool, last bool) {
 	r, now, progress := &l.rounds, l.now(), l.history.Progress()
 	l.mu.Lock()
@@ -121,9 +121,9 @@ func (l *Tracker) sendSummary(ctx context.Context, members map[string]bool, last
 	maps.DeleteFunc(answering, func(node string, _ bool) bool { _, answers := l.present[node]; return !answers })
 	l.mu.Unlock()
 
-	keepers := keepersOf(l.env.Config.Node, answering)
+	replicas := replicasOf(l.env.Config.Node, answering)
 	current := progress.Revision == r.revision && now.Sub(r.summary.Until).Abs() < sendEvery
-	if len(keepers) == 0 || current && !last && slices.Equal(keepers, r.keepers) {
+	if len(replicas) == 0 || current && !last && slices.Equal(replicas, r.replicas) {
 		return
 	}
 	next, err := r.summary.extended(ctx, l.history, l.cutoff(), now)
@@ -133,13 +133,13 @@ func (l *Tracker) sendSummary(ctx context.Context, members map[string]bool, last
 	}
 
 	var failed atomic.Bool
-	fanout.Each(ctx, keepers, func(ctx context.Context, node string) {
+	fanout.Each(ctx, replicas, func(ctx context.Context, node string) {
 		if l.send(ctx, node, message{progress.Born, next, last}) != nil {
 			failed.Store(true)
 		}
 	})
-	r.summary, r.revision, r.keepers = next, progress.Revision, keepers
+	r.summary, r.revision, r.replicas = next, progress.Revision, replicas
 	if failed.Load() {
-		r.keepers = nil
+		r.replicas = nil
 	}
 }
