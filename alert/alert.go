@@ -153,7 +153,7 @@ type Details struct {
 	Advice []advice.Advice `json:"advice,omitempty"`
 
 	BeginsIncident bool `json:"beginsIncident,omitempty"` // alerts of other clients have its ID too
-	ByNodeRule     bool `json:"byNodeRule,omitempty"`     // the built-in rule for the node allowed a call, so no command can deny it
+	ByNodeRule     bool `json:"byNodeRule,omitempty"`     // the built-in rule for the node allowed a call, so the advice does not deny it
 
 	// the alert's own ID; set if ID is that of an incident that another service or an earlier alert started
 	ClientID string `json:"clientID,omitempty"`

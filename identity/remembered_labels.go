@@ -25,7 +25,16 @@ func (r *Remembered) learnLabels(w *Workload, before Labels, now time.Time) {
 		started = now
 	}
 	isOlder := started.Before(r.LabelsSince) // it started before the workload that last changed the labels
-	if !isOlder && areRenamed(r.Labels, w.Labels) {
+
+	// Earlier releases let a container join a project's service by its name. The project's labels describe that service.
+	hasProject := naming.Project(r.Labels) != ""
+	if hasProject && w.Labels[ContainerLabel] != "" {
+		return
+	}
+	wasJoined := r.Labels[ContainerLabel] != "" || slices.Contains(r.Varying, ContainerLabel)
+	returnsToProject := wasJoined && !hasProject && naming.Project(w.Labels) != ""
+
+	if returnsToProject || !isOlder && areRenamed(r.Labels, w.Labels) {
 		r.Labels = w.Labels
 		r.Varying = nil
 		r.LabelsSince = started

@@ -27,8 +27,8 @@ var corrections = []*correction{
 	},
 	{
 		since: "v0.9.0", commands: "names of services",
-		result: "A new container of no project that is named like a project's service gets [a service of its own](../reference/engines.md#compose-and-swarm). " +
-			"To keep it in that service, give it the label `bulkhead.dev/service-name`.",
+		result: "A container of no project and a project's service with the same stored name are [two services](../reference/engines.md#compose-and-swarm). " +
+			"The one that starts later gets another name, and does not inherit the other's mode. Run `protect` for it.",
 	},
 	{
 		since: "v0.9.0", commands: "`protect`",

@@ -15,18 +15,18 @@ import (
 
 // labelContainer sets the labels of a container that has not had any.
 func (h *Handler) labelContainer(r *store.Workload, found runtimes.Found) {
-	r.RuntimeLabels = h.withDerivedLabels(r.Namespace, r.Name, found)
+	r.RuntimeLabels = h.withDerivedLabels(r.Namespace, r.Name, found, h.projects.claim)
 	r.Image = store.ImageCheck{Done: !found.ImagePending, Pending: found.ImagePending}
 	if found.Namespace != "" { // a pod has no labels of an image
 		return
 	}
 	own := h.serviceOf(r.Namespace, r.Name, r.RuntimeLabels)
 
-	// Find the service that an earlier release would have chosen. Deriving labels claims its name, so it must exist.
+	// Find the service that an earlier release would have chosen.
 	trusted := found
 	trusted.Labels = trustedLabels(found)
 	if h.index.Remembered(h.serviceOf(r.Namespace, r.Name, h.withLastingLabels(r.Namespace, r.Name, trusted))) != nil {
-		former := h.withDerivedLabels(r.Namespace, r.Name, trusted)
+		former := h.withDerivedLabels(r.Namespace, r.Name, trusted, h.projects.peek)
 		if claim, relies := h.claimOf(r, found, former, own); relies {
 			if granted := h.imageNames.admit(claim); granted != nil {
 				keepName(r, found, former, claim.service, granted)
@@ -45,7 +45,7 @@ func (h *Handler) labelContainer(r *store.Workload, found runtimes.Found) {
 // it ends, because it may have open connections.
 func (h *Handler) labelRunning(r *store.Workload, found runtimes.Found) {
 	former := r.RuntimeLabels
-	own := h.serviceOf(r.Namespace, r.Name, h.withDerivedLabels(r.Namespace, r.Name, found))
+	own := h.serviceOf(r.Namespace, r.Name, h.withDerivedLabels(r.Namespace, r.Name, found, h.projects.claim))
 	r.Image = store.ImageCheck{Done: true}
 	claim, relies := h.claimOf(r, found, former, own)
 	if !relies {

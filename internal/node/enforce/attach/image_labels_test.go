@@ -171,3 +171,11 @@ func TestRunningContainerKeepsNameBesideOthers(t *testing.T) {
 	u.starts(foundWith("a", "plain", nil, labels), "mix")
 	u.starts(foundWith("b", "labeled", labels, nil), "mix")
 }
+
+// The labels of a built image must not claim a name for their project, which would take it from the container itself.
+func TestRecreatedContainerOfBuiltImageKeepsItsService(t *testing.T) {
+	u := upgrade(t, nil)
+	for range 3 {
+		u.starts(foundWith("shop-api", "shop-api", builtLabels, nil), "shop-api")
+	}
+}

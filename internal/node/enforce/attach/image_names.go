@@ -163,6 +163,14 @@ func (n *imageNames) noteOwn(service identity.Service, container string, found r
 	n.saveLocked()
 }
 
+// isUnconfirmed reports whether only an earlier release has seen the containers of a service.
+func (n *imageNames) isUnconfirmed(service identity.Service) bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	e, exists := n.services[service.String()]
+	return exists && e.Labels == nil
+}
+
 // unmoved returns the labels of the services that still have them from their image.
 func (n *imageNames) unmoved() map[identity.Service]identity.Labels {
 	n.mu.Lock()

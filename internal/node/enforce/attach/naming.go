@@ -1,8 +1,8 @@
 package attach
 
 import (
+	"cmp"
 	"maps"
-	"slices"
 	"sync"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
@@ -27,8 +27,8 @@ func (h *Handler) withNameLabel(namespace, name string, labels identity.Labels) 
 }
 
 // withDerivedLabels returns the labels of a container together with those that the daemon adds.
-func (h *Handler) withDerivedLabels(namespace, name string, found runtimes.Found) identity.Labels {
-	labels := h.withDistinctService(namespace, name, h.withLastingLabels(namespace, name, found))
+func (h *Handler) withDerivedLabels(namespace, name string, found runtimes.Found, claim claimFunc) identity.Labels {
+	labels := h.withDistinctService(namespace, name, h.withLastingLabels(namespace, name, found), claim)
 	if found.Namespace != "" { // a pod of Kubernetes
 		return labels
 	}
@@ -56,6 +56,9 @@ type projectClaims struct {
 	byService map[identity.Service]string
 }
 
+// claimFunc is [projectClaims.claim] or [projectClaims.peek].
+type claimFunc func(service identity.Service, project string) (owner string)
+
 // claim returns the project that a service name belongs to. An unclaimed name goes to the given project.
 func (c *projectClaims) claim(service identity.Service, project string) (owner string) {
 	c.mu.Lock()
@@ -68,6 +71,11 @@ func (c *projectClaims) claim(service identity.Service, project string) (owner s
 	}
 	c.byService[service] = project
 	return project
+}
+
+// peek is like claim, but records nothing. It is for a project that only the image of a container names.
+func (c *projectClaims) peek(service identity.Service, project string) (owner string) {
+	return cmp.Or(c.owner(service), project)
 }
 
 // owner returns the project that has claimed a service name, or "".
@@ -93,8 +101,8 @@ func (h *Handler) apartFromProjects(namespace, name string, labels identity.Labe
 
 // withDistinctService keeps apart services of different projects that would have the same name, such as service "c" of
 // project "a-b" and service "b-c" of project "a". The first one keeps the name, and later ones get a qualified name.
-// So does one whose name belongs to a running container of no project.
-func (h *Handler) withDistinctService(namespace, name string, labels identity.Labels) identity.Labels {
+// So does one whose name a container of no project had first.
+func (h *Handler) withDistinctService(namespace, name string, labels identity.Labels, claim claimFunc) identity.Labels {
 	project := directory.Project(labels)
 	if project == "" {
 		return labels
@@ -110,19 +118,23 @@ func (h *Handler) withDistinctService(namespace, name string, labels identity.La
 		return qualified
 	}
 	owner := directory.ProjectOf(view, plain)
-	isStandalone := func(w *identity.Workload) bool {
-		return w.Service == plain && w.Name != name && w.IsRunning() && w.Labels[nameLabel] != ""
-	}
-	if owner == "" && slices.ContainsFunc(view.WithServiceLabel(identity.LabelValue(plain.Name)), isStandalone) {
+	if owner == "" && h.isOfPlainContainer(plain) {
 		return qualified
 	}
 	if owner == "" {
-		owner = h.projects.claim(plain, project)
+		owner = claim(plain, project)
 	}
 	if owner != project {
 		return qualified
 	}
 	return labels
+}
+
+// isOfPlainContainer reports whether a service is named after a container of no project. The record of an earlier release does
+// not show that, because such a container could join a project's service there, and replace its labels.
+func (h *Handler) isOfPlainContainer(service identity.Service) bool {
+	r := h.index.View().Remembered(service)
+	return r != nil && r.Labels[nameLabel] != "" && !h.imageNames.isUnconfirmed(service)
 }
 
 func withLabel(labels identity.Labels, key, value string) identity.Labels {
