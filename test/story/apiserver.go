@@ -155,7 +155,8 @@ func (s *apiServer) reset() {
 	for _, kind := range append(kinds, policyTypes...) {
 		for _, o := range s.list(kind[0], kind[1]) {
 			namespace := o["metadata"].(object)["namespace"]
-			if namespace != "kube-system" && namespace != "default" || kind[1] == "Pod" || kind[1] == "EndpointSlice" {
+			isOfServer := namespace == "kube-system" || namespace == "default"
+			if !isOfServer || slices.Contains([]string{"Pod", "EndpointSlice", "ServiceGraph"}, kind[1]) {
 				s.remove(o)
 			}
 		}

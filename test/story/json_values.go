@@ -17,7 +17,7 @@ import (
 var varyingKeys = []string{"version", "pid", "counters", "process", "passed", "lag"}
 
 // varyingPaths matches other values that vary, such as counts that include a repeated packet. They only have to be present.
-var varyingPaths = regexp.MustCompile(`\.(watched|token|seconds|count|bytes|kubernetes\.server)$`)
+var varyingPaths = regexp.MustCompile(`\.(watched|token|seconds|unobservedSeconds|count|bytes|kubernetes\.server)$`)
 
 // alertID matches the ID of an alert. That of some kinds depends on the time.
 var alertID = regexp.MustCompile(`^[0-9a-z]{6}$`)

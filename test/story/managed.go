@@ -93,20 +93,12 @@ func (k *checker) webhookStaysReachable(t *turn) {
 		return
 	}
 	agent := k.agent.pods[0]
-	server := k.service(webhookService)
-
-	// The verdict is unknown while the agent's node is late to confirm its rules.
-	var passes answer
-	poll(patience, func() bool {
-		passes = k.explainOn(server.host, call{agent.addrs[0].String(), server.id, webPort}).verdict().passes
-		return passes != unknown || t.verb != "protect" || k.partitioned
-	})
-	reached, reaches := k.agentReached, passes == yes
+	reached, reaches := k.agentReached, k.reachesWebhook(agent.addrs[0].String())
 	k.agentReached = reaches
 	if t.verb != "protect" || !reached || t.command.has("--answer") || !k.reachesWebhook(k.apiServerAddr()) {
 		return
 	}
-	k.require(t, "agent", reaches, "the API server may call the webhook; for its agent, explain says %s after %s", passes, t.command.stdout)
+	k.require(t, "agent", reaches, "the API server may call the webhook, but its agent no longer may")
 
 	if t.after.modes[webhookService] == "enforce" {
 		x := call{k.agent.id, webhookService, webPort}
