@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 )
 
@@ -35,14 +36,21 @@ func (g *Cluster) rejoin(ctx context.Context) {
 		if err != nil && ctx.Err() == nil {
 			g.log.Warn("seeds", "err", err)
 		}
-		for _, t := range targets {
-			if ctx.Err() != nil {
-				return
-			}
-			if _, err := g.list.Load().Join([]string{t.String()}); err != nil {
-				g.log.Debug("not joined", "seed", t, "err", err)
-			}
+		if ctx.Err() != nil {
+			return
 		}
+
+		// A silent address takes ten seconds, during which the nodes after it would count as dead.
+		var attempts sync.WaitGroup
+		for _, t := range targets {
+			attempts.Go(func() {
+				if _, err := g.list.Load().Join([]string{t.String()}); err != nil {
+					g.log.Debug("not joined", "seed", t, "err", err)
+				}
+			})
+		}
+		attempts.Wait()
+
 		select {
 		case <-ctx.Done():
 			return
