@@ -19,19 +19,38 @@ const journalWait = 10 * time.Second
 // journals has the entries that one check has read, by namespace.
 type journals map[string][]history.Entry
 
+// journalOf returns the entries of a namespace, newest first. It reads them once for each check.
+func (w *Watcher) journalOf(ctx context.Context, read journals, namespace string) []history.Entry {
+	if _, isRead := read[namespace]; !isRead {
+		entries, err := w.hooks.Journal(ctx, namespace)
+		if err != nil {
+			w.env.Log.Warn("commands that reduced protection are not recognized", "namespace", namespace, "err", err)
+		}
+		read[namespace] = entries
+	}
+	return read[namespace]
+}
+
+// isDeletedByPlugin reports whether the last command that wrote a policy has just deleted it. After an earlier deletion,
+// another tool may have created the policy again.
+func (w *Watcher) isDeletedByPlugin(ctx context.Context, read journals, name api.PolicyName, since time.Time) (deleted bool) {
+	for _, namespace := range []string{history.CentralJournal, name.Namespace} {
+		for _, e := range w.journalOf(ctx, read, namespace) {
+			for _, edit := range e.Writes() {
+				if edit.PolicyName == name && !e.Declined && !e.Time.Before(since) {
+					since, deleted = e.Time, edit.After == ""
+				}
+			}
+		}
+	}
+	return deleted
+}
+
 // declaredByPlugin returns the parts that commands of the plugin have taken from a service since its record was made. A
 // journal that cannot be read declares nothing.
 func (w *Watcher) declaredByPlugin(ctx context.Context, read journals, r record, x *identity.Workload) (taken parts) {
 	for _, namespace := range []string{history.CentralJournal, x.Namespace} {
-		if _, isRead := read[namespace]; !isRead {
-			entries, err := w.hooks.Journal(ctx, namespace)
-			if err != nil {
-				w.env.Log.Warn("commands that reduced protection are not recognized", "namespace", namespace, "err", err)
-			}
-			read[namespace] = entries
-		}
-
-		for _, e := range read[namespace] {
+		for _, e := range w.journalOf(ctx, read, namespace) {
 			if e.Time.Before(r.Since) || e.Declined {
 				continue
 			}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/identity"
@@ -29,6 +30,7 @@ func (w *Watcher) undoing(ctx context.Context, l loss) []advice.Advice {
 
 	var undone edits
 	var permissions, causes []advice.Advice
+	read := journals{}
 	for _, c := range w.hooks.Changes(ctx) {
 		// A policy that only allows may be deleted shortly before the one that isolates. Without it, calls would break.
 		if c.Time.Before(began.Add(-sameCause)) {
@@ -36,6 +38,11 @@ func (w *Watcher) undoing(ctx context.Context, l loss) []advice.Advice {
 		}
 		part, namespaces, others := l.split(c)
 		if len(namespaces) == 0 {
+			continue
+		}
+		isSettled := w.isSettled(ctx, read, part, undone, c.Time)
+		undone.policies, undone.modes = append(undone.policies, part.policies...), append(undone.modes, part.modes...)
+		if isSettled {
 			continue
 		}
 
@@ -52,7 +59,6 @@ func (w *Watcher) undoing(ctx context.Context, l loss) []advice.Advice {
 		} else {
 			permissions = append(permissions, step)
 		}
-		undone.policies, undone.modes = append(undone.policies, part.policies...), append(undone.modes, part.modes...)
 	}
 
 	for _, f := range l.findings {
@@ -61,6 +67,21 @@ func (w *Watcher) undoing(ctx context.Context, l loss) []advice.Advice {
 		}
 	}
 	return append(permissions, causes...)
+}
+
+// isSettled reports whether a change shortly before a loss must not be undone: a later change has repeated its edits, or a
+// command has made them.
+func (w *Watcher) isSettled(ctx context.Context, read journals, c, later edits, at time.Time) bool {
+	for _, e := range c.policies {
+		repeatsIt := func(o api.PolicyEdit) bool { return o.PolicyName == e.PolicyName && o.Removed }
+		if !e.Removed {
+			return false
+		}
+		if !slices.ContainsFunc(later.policies, repeatsIt) && !w.isDeletedByPlugin(ctx, read, e.PolicyName, at.Add(-sameCause)) {
+			return false
+		}
+	}
+	return !slices.ContainsFunc(c.modes, func(e api.ModeEdit) bool { return !slices.Contains(later.modes, e) })
 }
 
 // needsUndo is false for a service that has lost only its mode, to a value that was written. Its author may be a controller

@@ -3,6 +3,10 @@ package unprotected_test
 import (
 	"testing"
 	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/history"
+	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
 func TestUndoRestoresTheLossAndNothingElse(t *testing.T) {
@@ -27,6 +31,20 @@ func TestUndoRestoresTheLossAndNothingElse(t *testing.T) {
 			r.pass(time.Minute)
 			r.object("shop/closed", "")
 		}, "restore it: bulkhead undo 3;"},
+		{"a command has deleted a permission before", func(r *rig) {
+			name := api.PolicyName{Kind: policy.KindPolicy, Namespace: "shop", Name: "db"}
+			r.journal = []history.Entry{{Time: r.now, Policies: []api.PolicyText{{PolicyName: name}}}}
+			r.object("shop/db", "")
+			r.pass(5 * time.Second)
+			r.object("shop/closed", "")
+		}, "restore it: bulkhead undo 3;"},
+		{"the label was removed and set again before", func(r *rig) {
+			r.label("shop", nil)
+			r.pass(3 * time.Second)
+			r.label("shop", enforce)
+			r.pass(3 * time.Second)
+			r.label("shop", nil)
+		}, "restore it: bulkhead undo 4;"},
 		{"the policy of a stopped job is deleted too", func(r *rig) {
 			r.object("shop/backup", "")
 			r.object("shop/db", "")
