@@ -13,7 +13,7 @@ import (
 // An advice is a suggested command, with the effect that its result states.
 type advice struct {
 	Command, Purpose string
-	Calls            []advisedCall
+	Calls, MayBlock  []advisedCall
 	Services         []string // none means all
 	Change           int
 

@@ -147,7 +147,9 @@ func (f following) keepsModes(mayChange func(id string) bool) {
 
 // decides requires that the stated calls are allowed or denied, and no others.
 func (f following) decides(allowed answer) {
-	f.changesOnly(f.dependsOnStated)
+	warned := f
+	warned.a.Calls = slices.Concat(f.a.Calls, f.a.MayBlock)
+	f.changesOnly(warned.dependsOnStated)
 	f.changesOnlyTo(allowed)
 	f.keepsModes(func(string) bool { return false })
 	if !f.succeeded() {

@@ -30,8 +30,7 @@ func (a *app) addEffects(ctx context.Context, al *ShownAlert) {
 		al.AlsoBlocks = a.otherBreaks(ctx, &al.Alert, subjects)
 	}
 	if i := slices.IndexFunc(al.Details.Advice, hasPurpose(advice.Deny)); i >= 0 {
-		deny := &al.Details.Advice[i]
-		deny.Calls = slices.Concat(deny.Calls, callsOfRows(al.AlsoBlocks))
+		al.Details.Advice[i].MayBlock = callsOfRows(al.AlsoBlocks)
 	}
 }
 

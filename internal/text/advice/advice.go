@@ -11,6 +11,9 @@ type Advice struct {
 	Calls    []Call   `json:"calls,omitempty"`
 	Services []string `json:"services,omitempty"` // empty means all services
 	Change   uint64   `json:"change,omitempty"`
+
+	// MayBlock has further calls that a denial stops as long as they lead to the same address as when they were last seen.
+	MayBlock []Call `json:"mayBlock,omitempty"`
 }
 
 // Purpose is the effect that a suggested command has on calls.
@@ -21,7 +24,7 @@ const (
 	Inspect Purpose = "inspect" // prints information, and changes nothing
 	Record  Purpose = "record"  // stores a decision or an acknowledgement, and changes no verdict
 	Allow   Purpose = "allow"   // allows Calls, and no others
-	Deny    Purpose = "deny"    // denies Calls, and no others
+	Deny    Purpose = "deny"    // denies Calls, and no others except those of MayBlock
 	Undo    Purpose = "undo"    // restores the verdicts that Change replaced
 
 	Protect    Purpose = "protect"    // takes the next step toward enforcing Services, and blocks no learned call
