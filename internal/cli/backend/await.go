@@ -32,6 +32,7 @@ func poll(ctx context.Context, check func(context.Context) (bool, error)) (bool,
 
 // settle waits until the daemon has the change, so that the next command sees it.
 func (b *Cluster) settle(ctx context.Context, p *plan) error {
+	ctx = api.WithReportsSince(ctx, time.Now().Add(-time.Minute)) // the other nodes do not matter to these previews
 	seen, err := poll(ctx, func(ctx context.Context) (bool, error) { return b.hasSeen(ctx, p) })
 	switch {
 	case api.HasCode(err, api.NotReady):
