@@ -96,7 +96,7 @@ env: []                # with HTTPS_PROXY, put the API server's address into NO_
 extraVolumes: []       # such as a Secret with a sink's key, token or CA
 extraVolumeMounts: []
 resources:
-  requests: {cpu: 250m, memory: 192Mi}  # for up to 5,000 pods; see the sizing guide in docs/reference/performance.md
+  requests: {cpu: 250m, memory: 192Mi}  # for up to 100 nodes and 5,000 pods; see docs/reference/performance.md
 
 # For the other containers.
 install:
