@@ -9,6 +9,15 @@ import (
 // docs/guides/upgrade.md is generated from it.
 var corrections = []*correction{
 	{
+		since: "v0.9.0", commands: "`protect`",
+		result: "It no longer advises `deny` for a name that a temporary rule for a block allows. That command is refused until the rule ends.",
+		explains: func(d difference) bool {
+			want, _ := d.texts()
+			lacksDeny := strings.HasSuffix(d.subject, ".commands[]") && d.got == nil && strings.Contains(want, "bulkhead deny ")
+			return d.in("protect") && lacksDeny && strings.Contains(d.current.stdout, `"temporary-rule"`)
+		},
+	},
+	{
 		since: "v0.9.0", commands: "`alerts`",
 		result: "An alert about a node's calls to its own workloads no longer advises `deny` after the daemon has restarted. That command was refused.",
 		explains: func(d difference) bool {

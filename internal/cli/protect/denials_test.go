@@ -131,11 +131,14 @@ func TestUseBetweenRecordsIsNotIdleTime(t *testing.T) {
 var vendorCall = call{"shop/api", "203.0.113.80", 443}
 
 // dialByName records that vendorCall has passed after a lookup.
-func (s *scene) dialByName(name string) {
+func (s *scene) dialByName(name string) { s.dialWithWaiver(name, "") }
+
+// dialWithWaiver is like dialByName for a call that no permanent rule allows.
+func (s *scene) dialWithWaiver(name string, waiver flow.Waiver) {
 	c := s.connection(vendorCall)
 	r := flow.Record{
 		Time: s.now(), Event: flow.NewConnection, Workload: vendorCall.client, Direction: policy.Egress, Count: 1,
-		Client: c.Client.Addr, Server: c.Server.Addr, Protocol: c.Protocol, Port: c.Port, Verdict: policy.Allow,
+		Client: c.Client.Addr, Server: c.Server.Addr, Protocol: c.Protocol, Port: c.Port, Verdict: policy.Allow, Waiver: waiver,
 	}
 	s.Observer.Graph.ObserveLookups(r, c.Client, c.Server, nil, [][]string{{name}}, nil)
 }
@@ -158,4 +161,13 @@ func TestPrintedDenialNamesWhatElseBreaks(t *testing.T) {
 	s.clock.Add(600)
 	s.dial(vendorCall)
 	s.protect("", "", "bulkhead deny shop/api 203.0.113.80 TCP/443", "denying it also breaks shop/api → pay.example TCP/443")
+}
+
+func TestNoAdviceToDenyNameUnderTemporaryBlock(t *testing.T) {
+	s := newShop(t)
+	s.protect("", "--yes")
+	s.protect("", "--yes", finished)
+	s.command("allow shop/api 0.0.0.0/0 443 --for 2h")
+	s.dialWithWaiver("pay.example", flow.ByTemporaryRule)
+	s.protect("", "", "bulkhead allow shop/api pay.example TCP/443", "cannot be denied until that rule ends", "!bulkhead deny")
 }

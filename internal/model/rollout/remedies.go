@@ -114,6 +114,29 @@ func (r *Run) withinApplication(name string) *Run {
 	return r.within(command.Protect().In(name), func(service string) bool { return r.Facts.applicationOf(service) == name })
 }
 
+// withdrawRefusedDenials removes the advice to deny a call to a name that a temporary rule lets pass, if "deny" would refuse
+// that. A Deny rule cannot have a name, so it cannot override a rule for a block.
+func (r *Run) withdrawRefusedDenials(ctx context.Context) {
+	for i := range r.Report.Denials {
+		d := &r.Report.Denials[i]
+		deny := slices.IndexFunc(d.Advice, func(a advice.Advice) bool { return a.Purpose == advice.Deny })
+		if deny < 0 || !d.OfTrial() || !slices.Contains(d.Names, d.Server) {
+			continue
+		}
+
+		if patch, err := r.denial(ctx, d.Edge); err == nil && len(patch.Obstacles) > 0 {
+			d.Commands, d.Advice = slices.Delete(d.Commands, deny, deny+1), slices.Delete(d.Advice, deny, deny+1)
+			d.Reason += "; its name cannot be denied until that rule ends"
+		}
+	}
+}
+
+// denial returns the patch that denies a call.
+func (r *Run) denial(ctx context.Context, e api.Edge) (api.Patch, error) {
+	call := api.Call{Connection: api.Connection{Client: e.Client, Server: e.Server, Protocol: e.Protocol, Port: e.Port}}
+	return r.Advisor.Patch(ctx, api.PatchRequest{Deny: true, Calls: []api.Call{call}}, "")
+}
+
 // noteSideEffects adds to each printed denial the other calls that it would stop. An address may have several names, and
 // the world has every address.
 func (r *Run) noteSideEffects(ctx context.Context) {
@@ -153,8 +176,7 @@ func (r *Run) sideEffects(ctx context.Context, e api.Edge) string {
 		return ""
 	}
 
-	call := api.Call{Connection: api.Connection{Client: e.Client, Server: e.Server, Protocol: e.Protocol, Port: e.Port}}
-	patch, err := r.Advisor.Patch(ctx, api.PatchRequest{Deny: true, Calls: []api.Call{call}}, "")
+	patch, err := r.denial(ctx, e)
 	var p api.Preview
 	if len(patch.Edits) > 0 {
 		p, err = r.Advisor.Preview(ctx, api.ApplyRequest{Edits: patch.Edits})

@@ -104,6 +104,7 @@ func (r *Run) Plan(ctx context.Context) error {
 	for _, step := range r.Report.Steps {
 		step.Tried = r.measureTrial(ctx, step)
 	}
+	r.withdrawRefusedDenials(ctx)
 	r.noteSideEffects(ctx)
 	return nil
 }
