@@ -15,7 +15,7 @@ const (
 	HeaderNodes = "Bulkhead-Nodes"
 	// HeaderNamespace is a request header with the namespace of [WithNamespace]. Older daemons ignore it.
 	HeaderNamespace = "Bulkhead-Namespace"
-	// HeaderMaxAge is a request header with the time that has passed since that of [WithReportsSince], such as "1.5s".
+	// HeaderMaxAge is a request header with the age up to which reports may be reused, such as "1.5s"; see [WithReportsSince].
 	HeaderMaxAge = "Bulkhead-Max-Age"
 	// HeaderCoverage is a response header with a Coverage as JSON.
 	HeaderCoverage = "Bulkhead-Coverage"
@@ -101,8 +101,9 @@ func NamespaceOf(ctx context.Context) string {
 type reportsSinceKey struct{}
 
 // WithReportsSince returns a context whose calls may reuse the reports that the daemon has requested from other nodes since
-// a time, so that the calls of one command share one survey. The daemon still asks the nodes on which a previewed change
-// could deny a call, and those whose rules are not confirmed. Older daemons always ask all nodes.
+// a time, but at most a minute ago, so that the calls of one command share one survey. The daemon still asks the nodes that
+// have published a change, those on which a previewed change could deny a call, and those whose rules are not confirmed. Older
+// daemons always ask all nodes.
 func WithReportsSince(ctx context.Context, since time.Time) context.Context {
 	return context.WithValue(ctx, reportsSinceKey{}, since)
 }
@@ -115,7 +116,7 @@ func ReportsSince(ctx context.Context) (time.Time, bool) {
 
 func sendScope(req *http.Request) {
 	if since, ok := ReportsSince(req.Context()); ok { // an age is independent of the daemon's clock
-		req.Header.Set(HeaderMaxAge, time.Since(since).Truncate(time.Millisecond).String())
+		req.Header.Set(HeaderMaxAge, min(time.Since(since), time.Minute).Truncate(time.Millisecond).String())
 	}
 	if namespace := NamespaceOf(req.Context()); namespace != "" && req.URL.Path == PathPreview {
 		req.Header.Set(HeaderNamespace, url.PathEscape(namespace))

@@ -123,6 +123,7 @@ func (n *Node) connectChanges() {
 	})
 	if n.Cluster != nil {
 		n.Hub.Connect(n.Cluster.Transport())
+		n.Hub.ConnectGossip(n.Cluster.PublishedVersion)
 	}
 	n.Hub.ConnectKubernetes(n.Kubernetes.NodeEnded)
 	n.Outage.Connect(outage.Hooks{

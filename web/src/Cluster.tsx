@@ -1,20 +1,14 @@
 // Bars for conditions that affect the whole map: the emergency switch, and nodes that do not answer.
 
-import { get, type Status } from './api';
-import { useAnswer, type Live } from './live';
+import type { Live } from './live';
 import type { Actions } from './navigation';
 import { ago, count, show, words } from './text';
 
-const checkEvery = 30_000; // each check queries all nodes
 const listed = 5;
 
 export function ClusterBars({ live, actions }: { live: Live; actions: Actions }) {
-  const { cluster, kubernetes, emergency } = live.status;
-  const { value } = useAnswer(
-    async () => (cluster || kubernetes ? get<Status>('status', { 'Bulkhead-Nodes': '*' }) : undefined),
-    [Math.floor(live.at / checkEvery), cluster?.alive],
-  );
-  const missing = (value?.missing ?? []).map((m) => show(m.node));
+  const { emergency } = live.status;
+  const missing = (live.graph.missing ?? []).map((m) => show(m.node));
   return (
     <>
       {emergency && (

@@ -77,5 +77,6 @@ export async function gather<T>(path: string, body: unknown): Promise<{ value: T
   return { value: await answer.json(), missing: missing.map((m) => m.node) };
 }
 
-export const get = async <T>(path: string, headers?: Record<string, string>): Promise<T> => (await call('GET', path, undefined, headers)).json();
+/** get lets the daemon reuse the reports of nodes that have published no change, because the map asks every few seconds. */
+export const get = async <T>(path: string): Promise<T> => (await call('GET', path, undefined, { 'Bulkhead-Max-Age': '10m' })).json();
 export const send = async <T>(path: string, body: unknown): Promise<T> => (await call('POST', path, body)).json();

@@ -67,7 +67,8 @@ func (s *Survey) Nodes(ctx context.Context, selected func(node string) bool) (*s
 	return state.NewTable(s.desired.Snapshot(), reports), coverage.Missing
 }
 
-// doubtedNodes returns the other live nodes whose reports do not confirm all of their workloads.
+// doubtedNodes returns the other live nodes whose reports do not confirm all of their workloads, or have a quarantine,
+// which may have ended.
 func (s *Survey) doubtedNodes(t *state.Table, selected func(node string) bool) map[string]bool {
 	roster := s.hub.Roster()
 	doubted := map[string]bool{}
@@ -76,7 +77,8 @@ func (s *Survey) doubtedNodes(t *state.Table, selected func(node string) bool) m
 		if node == s.node || doubted[node] || !selected(node) || !state.Runs(w) {
 			continue
 		}
-		if roster.Of(node) == fanout.NodePresent && state.InDoubt(t.Of(w)) {
+		_, rules := t.ReportOf(w)
+		if roster.Of(node) == fanout.NodePresent && (state.InDoubt(t.Of(w)) || rules.Quarantined()) {
 			doubted[node] = true
 		}
 	}

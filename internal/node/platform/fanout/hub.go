@@ -28,14 +28,20 @@ type Hub struct {
 	kubernetes *identity.Index // nil without an API server
 	transport  Transport       // nil on a single node
 	removes    func(node string) bool
+	published  func(node string) gossip.Version
 	handlers   map[string]gossip.Handler
 }
 
 // New creates a Hub for a single node. If kubernetes is not nil, the Node objects in it belong to the cluster even if
 // they are not members.
 func New(self string, kubernetes *identity.Index) *Hub {
-	removesNone := func(string) bool { return false }
-	return &Hub{self: self, kubernetes: kubernetes, removes: removesNone, handlers: map[string]gossip.Handler{}}
+	return &Hub{
+		self:       self,
+		kubernetes: kubernetes,
+		removes:    func(string) bool { return false },
+		published:  func(string) gossip.Version { return gossip.Version{} },
+		handlers:   map[string]gossip.Handler{},
+	}
 }
 
 // Connect sets the transport. Call it before any call is made.
@@ -43,6 +49,9 @@ func (h *Hub) Connect(t Transport) { h.transport = t }
 
 // ConnectKubernetes sets the function that reports whether Kubernetes has deleted a node or is about to and has drained it.
 func (h *Hub) ConnectKubernetes(removes func(node string) bool) { h.removes = removes }
+
+// ConnectGossip sets the function that returns the version of the workloads and alerts that a node has published.
+func (h *Hub) ConnectGossip(published func(node string) gossip.Version) { h.published = published }
 
 // Handlers returns the gossip handlers of the registered calls.
 func (h *Hub) Handlers() map[string]gossip.Handler { return maps.Clone(h.handlers) }

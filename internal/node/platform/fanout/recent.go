@@ -8,15 +8,14 @@ import (
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/gossip"
 )
 
 const (
 	// maxReuse limits the age of a reused response, and maxFailureReuse that of a failure. The latter keeps a node that
 	// hangs from delaying each request of a command.
-	maxReuse        = time.Minute
+	maxReuse        = 10 * time.Minute
 	maxFailureReuse = 2 * Deadline
-	// reusePerBatch is how long a repeated query reuses responses, for each batch of nodes after the first.
-	reusePerBatch = 4 * time.Second
 )
 
 // Recent has the latest response of each node to one query, for the requests that accept it; see [api.WithReportsSince].
@@ -28,9 +27,10 @@ type Recent[A any] struct {
 }
 
 type outcome[A any] struct {
-	asked time.Time
-	value A
-	err   error
+	asked     time.Time
+	published gossip.Version // of the node's workloads and alerts, when it was asked
+	value     A
+	err       error
 }
 
 func (o outcome[A]) expired() bool {
@@ -40,16 +40,18 @@ func (o outcome[A]) expired() bool {
 	return time.Since(o.asked) > maxReuse
 }
 
-// Get returns the latest response of a node if ctx accepts it, and otherwise calls ask.
-func (r *Recent[A]) Get(ctx context.Context, node string, ask func() (A, error)) (A, error) {
+// Get returns the latest response of a node if ctx accepts it and the node has published no change since. Otherwise it calls
+// ask.
+func (r *Recent[A]) Get(ctx context.Context, h *Hub, node string, ask func() (A, error)) (A, error) {
+	published := h.published(node)
 	r.mu.Lock()
 	o := r.byNode[node]
 	r.mu.Unlock()
-	if !o.expired() && accepts(ctx, node, o.asked) {
+	if !o.expired() && o.published == published && accepts(ctx, node, o.asked) {
 		return o.value, o.err
 	}
 
-	o.asked = time.Now()
+	o.asked, o.published = time.Now(), published
 	o.value, o.err = ask()
 	if !errors.Is(ctx.Err(), context.Canceled) { // that says nothing about the node
 		r.put(node, o)
@@ -80,7 +82,7 @@ func Reusing[A any](c *Call[struct{}, A]) *Call[struct{}, A] {
 		if node == c.hub.self {
 			return ask(ctx, node, q)
 		}
-		return recent.Get(ctx, node, func() (A, error) { return ask(ctx, node, q) })
+		return recent.Get(ctx, c.hub, node, func() (A, error) { return ask(ctx, node, q) })
 	}
 	return c
 }
@@ -98,12 +100,7 @@ func accepts(ctx context.Context, node string, asked time.Time) bool {
 	return reuses && !fresh[node] && !asked.Before(since)
 }
 
-// Repeated returns the context for a query that a program repeats by itself, unless the caller has chosen what to reuse. The
-// larger the cluster, the longer it reuses responses.
-func (h *Hub) Repeated(ctx context.Context) context.Context {
-	batches := laterBatches(len(h.Roster().alive))
-	if _, chosen := api.ReportsSince(ctx); chosen || batches == 0 {
-		return ctx
-	}
-	return api.WithReportsSince(ctx, time.Now().Add(-time.Duration(batches)*reusePerBatch))
+// Repeated returns the context for a query that the daemon repeats by itself. It accepts every response that may be reused.
+func Repeated(ctx context.Context) context.Context {
+	return api.WithReportsSince(ctx, time.Now().Add(-maxReuse))
 }

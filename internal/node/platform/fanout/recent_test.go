@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/gossip"
 )
 
 func hubAmong(others int) *Hub {
@@ -23,6 +24,8 @@ func hubAmong(others int) *Hub {
 func TestReuse(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		hub := hubAmong(999)
+		versions := map[string]gossip.Version{}
+		hub.ConnectGossip(func(node string) gossip.Version { return versions[node] })
 		var served atomic.Int32
 		call := Reusing(Register(hub, "count", func(context.Context, struct{}) (int32, error) { return served.Add(1), nil }))
 		expect := func(ctx context.Context, name string, want int32) {
@@ -37,16 +40,17 @@ func TestReuse(t *testing.T) {
 		expect(t.Context(), "a plain request", 1000)
 		expect(t.Context(), "another one", 1000)
 		command := api.WithReportsSince(t.Context(), time.Now())
-		expect(hub.Repeated(command), "the first request of a command", 1000)
+		expect(command, "the first request of a command", 1000)
 		expect(command, "its second", 1)
 		expect(WithFresh(command, map[string]bool{"node7": true}), "one that needs a node", 2)
-		expect(hub.Repeated(t.Context()), "a refresh of the map", 1)
-		time.Sleep(maxReuse)
-		expect(command, "after a long prompt", 1000)
 
-		if _, reuses := api.ReportsSince(hubAmong(63).Repeated(t.Context())); reuses {
-			t.Error("a small cluster reuses responses by itself")
-		}
+		time.Sleep(maxReuse / 2)
+		expect(Repeated(t.Context()), "a repeated request", 1)
+		versions["node7"] = gossip.Version{Seq: 1}
+		expect(Repeated(t.Context()), "after a node has published a change", 2)
+		expect(Repeated(t.Context()), "the next one", 1)
+		time.Sleep(maxReuse)
+		expect(Repeated(t.Context()), "after all responses have expired", 1000)
 	})
 }
 

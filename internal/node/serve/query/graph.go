@@ -25,7 +25,7 @@ func (q *Service) Graph(ctx context.Context) (api.Graph, error) {
 	} else {
 		edges = q.Observer.CurrentEdges()
 	}
-	table, missing := q.Protection.All(q.Hub.Repeated(ctx)) // the map polls the graph
+	table, missing := q.Protection.All(ctx)
 	g := q.graphOf(edges, table.State)
 	markProtection(&g, table, missing)
 	return g, err

@@ -57,18 +57,19 @@ func (q *Service) surveyFor(ctx context.Context, p *desired.Plan) *impact.Eviden
 	if !impact.CanDeny(&p.Plan) {
 		return nil
 	}
-	ctx = fanout.WithFresh(ctx, nodesAtRisk(&p.Plan, q.Index.View()))
+	enforces := func(s identity.Service) bool { return p.Modes.Of(s) == policy.Enforce }
+	ctx = fanout.WithFresh(ctx, affectedNodes(&p.Plan, q.Index.View(), enforces))
 	survey := q.survey(ctx, restrictsLookups(p.Base().With(p.After, p.Modes)))
 	survey.Planned = q.plannedFor(p, survey.Planned)
 	return survey
 }
 
-// nodesAtRisk returns the nodes on which a plan may begin to block calls.
-func nodesAtRisk(p *change.Plan, view *identity.View) map[string]bool {
+// affectedNodes returns the nodes on which a plan may begin to deny calls of the selected services.
+func affectedNodes(p *change.Plan, view *identity.View, selected func(identity.Service) bool) map[string]bool {
 	affected := impact.Affected(p, view)
 	nodes := map[string]bool{}
 	for _, w := range view.Workloads {
-		if !w.HostNetwork && affected(w.Service) && p.Modes.Of(w.Service) == policy.Enforce {
+		if !w.HostNetwork && affected(w.Service) && selected(w.Service) {
 			nodes[w.Node] = true
 		}
 	}
@@ -96,10 +97,23 @@ func (q *Service) plannedFor(p *desired.Plan, recorded []flow.Edge) []flow.Edge 
 	})
 }
 
-// Survey returns the evidence that gossip does not carry, for a caller that needs it repeatedly. It can take seconds if a
-// node does not respond.
+// Survey returns the evidence that gossip does not carry, for a caller that needs it repeatedly. It asks only the nodes
+// whose reports are outdated, and can take seconds if one does not respond.
 func (q *Service) Survey(ctx context.Context) *impact.Evidence {
-	return q.survey(q.Hub.Repeated(ctx), true)
+	return q.survey(fanout.Repeated(ctx), true)
+}
+
+// Refresh fetches the latest calls of the services that a plan affects, and asks only their nodes. It returns the names
+// that each service has looked up, and whether those nodes have answered.
+func (q *Service) Refresh(ctx context.Context, p *change.Plan) (lookedUp map[string][]string, answered bool) {
+	nodes := affectedNodes(p, q.Index.View(), func(identity.Service) bool { return true })
+	ctx = fanout.WithFresh(fanout.Repeated(ctx), nodes)
+
+	var running sync.WaitGroup
+	running.Go(func() { lookedUp = q.lookedUp(ctx) })
+	answered = q.Observer.PullEdges(ctx, nodes)
+	running.Wait()
+	return lookedUp, answered
 }
 
 func (q *Service) survey(ctx context.Context, withLookups bool) *impact.Evidence {

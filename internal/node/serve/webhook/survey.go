@@ -14,11 +14,11 @@ const (
 	// surveyWait limits how long previews wait for other nodes, from the start of a survey. After that, they use the
 	// previous survey and the edges that gossip has replicated.
 	surveyWait = time.Second
-	// surveyReuse is how long the result of a survey is used, so that applying many objects queries each node once.
+	// surveyReuse is how long the result of a survey is used, so that applying many objects reviews the calls once.
 	surveyReuse = 2 * time.Second
 )
 
-// surveys lets previews that run at about the same time share one query of all nodes.
+// surveys lets previews that run at about the same time share one survey.
 type surveys struct {
 	collect  func(context.Context) *impact.Evidence
 	requests chan *survey // size 1

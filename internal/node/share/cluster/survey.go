@@ -40,7 +40,7 @@ func (c *Member) Survey(ctx context.Context) map[string]observe.Report {
 	q := edgesRequest{Absent: c.absentOwners(), Report: true}
 	reports := map[string]observe.Report{}
 	fanout.Each(ctx, alive, func(ctx context.Context, node string) {
-		r, err := c.reports.Get(ctx, node, func() (observe.Report, error) { return c.pullEdges(ctx, node, q) })
+		r, err := c.reports.Get(ctx, c.hub, node, func() (observe.Report, error) { return c.pullEdges(ctx, node, q) })
 		if err != nil {
 			r = gap(fmt.Sprintf("it did not report its connections (%s)", fanout.Missing(node, err).Reason))
 		}
@@ -53,6 +53,11 @@ func (c *Member) Survey(ctx context.Context) map[string]observe.Report {
 			"if it is gone for good, run: " + command.ForgetNode(node).String())
 	}
 	return reports
+}
+
+// PublishedVersion returns the version of the workloads and alerts that this node has of another.
+func (c *Member) PublishedVersion(node string) gossip.Version {
+	return c.State.Version(node, gossip.Endpoints)
 }
 
 // AbsentNodes returns the nodes that are down but still belong to the cluster.

@@ -3,13 +3,16 @@ package integration
 import (
 	"net/netip"
 	"slices"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/flow"
+	"github.com/bulkhead-firewall/bulkhead/gossip"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/fanout"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -75,6 +78,37 @@ func TestCommandAsksAgainUntilRulesAreConfirmed(t *testing.T) {
 		}
 		if want := []int{1, 1, 2, 2}; !slices.Equal(requests, want) {
 			t.Errorf("got %v requests, want %v", requests, want)
+		}
+	})
+}
+
+// The map and the webhook repeat their queries for as long as they run.
+func TestRepeatedQueriesAskOnlyChangedNodes(t *testing.T) {
+	simulate(t, func(p *pool) {
+		asking, other := p.stable[0], p.stable[1]
+		var asked atomic.Int32
+		other.Protection.Connect(func() state.Report {
+			asked.Add(1)
+			mode := other.Desired.Snapshot().Modes.Of(identity.Service{Namespace: "shop", Name: "web"})
+			return state.Report{Workloads: map[string]state.Rules{"shop/" + other.pod(): {Mode: mode}}}
+		})
+		poll := func() int32 {
+			for range 30 {
+				time.Sleep(2 * time.Second)
+				asking.Protection.All(fanout.Repeated(p.t.Context()))
+			}
+			return asked.Swap(0)
+		}
+
+		poll()
+		if got := poll(); got != 0 {
+			t.Errorf("a node at rest got %d requests in a minute, want none", got)
+		}
+		if _, err := other.Cluster.State.Write(gossip.Endpoints, gossip.Entry{Key: "changed", Value: []byte{1}}); err != nil {
+			t.Fatal(err)
+		}
+		if got := poll(); got != 1 {
+			t.Errorf("a node that has published a change got %d requests, want 1", got)
 		}
 	})
 }
