@@ -101,6 +101,7 @@ type Permission struct {
 	Rule      string   `json:"rule,omitempty"`     // that grants it; empty if it passes without one
 	Reason    string   `json:"reason,omitempty"`   // why it has its class, or why it needs no rule
 	Held      bool     `json:"held,omitempty"`     // it is excess although it was used, because its calls await a decision
+	Refused   bool     `json:"refused,omitempty"`  // it is excess whether or not it was used, because its calls were denied in review
 	Workload  string   `json:"workload,omitempty"` // an example, if policies distinguish the service's workloads
 
 	Display DisplayNames `json:"display,omitzero"`

@@ -276,7 +276,8 @@ func (a *app) summary(o Decided, d *decision, achieved bool) string {
 	case d.out != "":
 		return unapplied
 	case !d.intent.Until.IsZero() && len(o.Effect.Changes) == 0:
-		return "This is already allowed, and --for does not shorten a permission. The new rule ends at " + until + "."
+		return "This is already allowed, and --for does not shorten a permission. The new rule ends at " + until +
+			". While no policy restricts the call, it is learned like any other, and generated policies then keep it."
 	case !d.intent.Until.IsZero():
 		return "This is " + verdict + " until " + until + "."
 	case isTeam || len(o.Effect.Changes) == 0:

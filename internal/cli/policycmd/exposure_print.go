@@ -107,6 +107,8 @@ func printService(v cli.View, s api.ServiceExposure, named *namedExposure) {
 		label := "Allowed, but never used: "
 		if p.Held {
 			label = "Allowed, but held for review: "
+		} else if p.Refused {
+			label = "Allowed, but denied in review: "
 		}
 		v.Item(label, "%s", permissionText(v, &p))
 	}

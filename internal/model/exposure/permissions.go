@@ -92,7 +92,7 @@ func (l *listing) add(peer, rule string, x share, width int) {
 	l.index[key] = len(l.list)
 	l.list = append(l.list, permission{ports: x.ports, width: width, Permission: api.Permission{
 		Direction: l.direction.String(), Workload: l.subject.Variant, Peer: peer, Class: x.class, Rule: rule, Reason: x.reason,
-		Held: x.explanation == awaitsDecision,
+		Held: x.explanation == awaitsDecision, Refused: x.explanation == wasRefused,
 	}})
 }
 

@@ -121,14 +121,17 @@ func (t *traffic) add(u use, peers []identity.Peer) {
 // hostNames returns the names of a peer that is not a pod, the best first.
 func (u use) hostNames() []string { return append(slices.Clip(u.names), u.peer.Addr.String()) }
 
-// awaitsDecision explains a permission that is excess although it was used.
-var awaitsDecision = explanation{api.ClassExcess, "held for review"}
+// These explain a permission that is excess whether or not it was used.
+var (
+	awaitsDecision = explanation{api.ClassExcess, "held for review"}
+	wasRefused     = explanation{api.ClassExcess, "denied in review"}
+)
 
 // explanation returns the class of the permission that a use needs.
 func (u use) explanation() explanation {
 	switch e := u.edge; {
 	case e.Refused():
-		return explanation{api.ClassExcess, "denied in review"}
+		return wasRefused
 	case e.Waits():
 		return awaitsDecision
 	case e.Passed() > 0:
