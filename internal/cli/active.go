@@ -5,10 +5,14 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
+
+// ActiveWithin is how long a command waits after a change for the nodes to confirm its rules.
+const ActiveWithin = 10 * time.Second
 
 // AddActiveNodes queries on how many nodes each policy is active, and stores that in the policies. It returns false if
 // the daemon is not in a cluster.

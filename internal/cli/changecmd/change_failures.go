@@ -16,13 +16,10 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// activeWithin is how long "allow", "deny" and "undo" wait for the nodes.
-const activeWithin = 10 * time.Second
-
 // awaitServices waits until the nodes of the services that a change affects have confirmed their rules.
 func (a *app) awaitServices(ctx context.Context, affected func(api.ServiceMode) bool) error {
 	const poll = 100 * time.Millisecond
-	for deadline := time.Now().Add(activeWithin); ; {
+	for deadline := time.Now().Add(cli.ActiveWithin); ; {
 		modes, err := a.RawClient().Modes(ctx)
 		i := slices.IndexFunc(modes, func(m api.ServiceMode) bool {
 			return m.Protection.Status == api.ProtectionUnconfirmed && affected(m)

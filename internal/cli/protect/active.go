@@ -8,11 +8,6 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/model/rollout"
 )
 
-const (
-	activeWithin = 10 * time.Second // how long to wait after a step for all nodes to confirm its rules
-	activePoll   = 250 * time.Millisecond
-)
-
 // awaitActive waits until the nodes report some steps as active, so that the next run or a script sees its result. A
 // service whose rules remain unconfirmed gets a blocker.
 func (r *run) awaitActive(ctx context.Context, steps []*rollout.Step) error {
@@ -20,8 +15,8 @@ func (r *run) awaitActive(ctx context.Context, steps []*rollout.Step) error {
 	if r.Facts.Team {
 		return nil
 	}
-	deadline := time.Now().Add(activeWithin)
-	for {
+	const poll = 250 * time.Millisecond
+	for deadline := time.Now().Add(cli.ActiveWithin); ; {
 		current := &rollout.Facts{}
 		// The raw client does not filter by namespace, which matters because a step may edit other namespaces.
 		if err := current.LoadPolicies(ctx, r.env.RawClient()); err != nil {
@@ -34,7 +29,7 @@ func (r *run) awaitActive(ctx context.Context, steps []*rollout.Step) error {
 		if active || time.Now().After(deadline) {
 			return nil
 		}
-		if !cli.Sleep(ctx, activePoll) {
+		if !cli.Sleep(ctx, poll) {
 			return ctx.Err()
 		}
 	}
