@@ -7,12 +7,11 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
+	"github.com/bulkhead-firewall/bulkhead/internal/rules/threshold"
 )
 
 // Thresholds for readiness. TestReady checks them against graphs whose true edges are known.
 const (
-	// maxUnseen is the largest share of a ready service's traffic that may use unseen edges.
-	maxUnseen = 0.01
 	// maxRareUses is the maximum number of uses of an edge that counts as rare.
 	maxRareUses = 3
 	// minObserved is the minimum observation time, because a service behaves differently while it starts.
@@ -214,7 +213,7 @@ func (s *sample) finish(now time.Time) Progress {
 	if s.uses > 0 {
 		s.Unseen = min(1, s.unseen(now)/float64(s.uses))
 	}
-	settled := s.Unseen <= maxUnseen || s.repeats || now.Sub(s.LastNew) >= QuietEnough
+	settled := s.Unseen <= threshold.MaxUnseen || s.repeats || now.Sub(s.LastNew) >= QuietEnough
 	observedLongEnough := !s.Since.IsZero() && now.Sub(s.Since) >= minObserved
 	s.EnoughTraffic = settled && observedLongEnough
 	s.Ready = s.EnoughTraffic && s.StartSeen

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/rules/threshold"
 )
 
 // use is an edge with its true usage, which the estimate does not know.
@@ -99,7 +100,7 @@ func TestReady(t *testing.T) {
 				t.Fatalf("graph %d: never ready", seed)
 			}
 			edges, known := at(uses, s)
-			if oracle == 0 && known >= 1-maxUnseen && s >= lateStart {
+			if oracle == 0 && known >= 1-threshold.MaxUnseen && s >= lateStart {
 				oracle = s
 			}
 			for _, e := range edges {

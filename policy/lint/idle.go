@@ -15,9 +15,6 @@ type Use struct {
 	Part    string    // the permissions that the times are about, if that is not the whole rule
 }
 
-// defaultIdle is how long a rule may be unused before it is reported. It covers monthly jobs.
-const defaultIdle = 30 * 24 * time.Hour
-
 // unused reports permissions that have not been used recently, except those for rare events such as failovers. A Deny
 // rule that matches nothing still protects.
 func (l *linter) unused(r *rule) {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/rules/threshold"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/count"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -48,7 +49,7 @@ const IgnoreAnnotation = "bulkhead.dev/lint-ignore"
 // says so.
 func Check(s *policy.Set, v *identity.View, o Options) []Finding {
 	o.Soon = cmp.Or(o.Soon, defaultSoon)
-	o.Idle = cmp.Or(o.Idle, defaultIdle)
+	o.Idle = cmp.Or(o.Idle, threshold.DefaultIdle)
 	o.Bound = cmp.Or(o.Bound, defaultBound)
 	l := &linter{view: v, options: o, hints: map[string]string{}}
 	for _, p := range slices.Concat(s.Policies(), s.Shadows()) {

@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
-	"github.com/bulkhead-firewall/bulkhead/internal/model/exposure"
+	"github.com/bulkhead-firewall/bulkhead/internal/rules/threshold"
 	"github.com/bulkhead-firewall/bulkhead/policy/lint"
 )
 
@@ -44,7 +44,7 @@ Exit codes: 0 no findings at or above --fail-on, 1 findings, 2 invalid usage or 
 	}
 	a.FilesFlag(cmd, &f.paths)
 	cmd.Flags().BoolVar(&f.used, "used", false, "query the daemon for unused rules")
-	cmd.Flags().DurationVar(&f.idle, "idle", exposure.DefaultIdle, "with --used, report rules that have been unused for this long")
+	cmd.Flags().DurationVar(&f.idle, "idle", threshold.DefaultIdle, "with --used, report rules that have been unused for this long")
 	cmd.Flags().StringVar(&f.failOn, "fail-on", lint.Warning.String(),
 		"minimum severity that causes exit code 1: note, warning, error or never")
 	cmd.Flags().StringSliceVar(&f.disable, "disable", nil, "checks to disable; may be repeated")

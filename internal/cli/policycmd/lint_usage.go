@@ -11,8 +11,8 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
-	"github.com/bulkhead-firewall/bulkhead/internal/model/exposure"
 	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
+	"github.com/bulkhead-firewall/bulkhead/internal/rules/threshold"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 	"github.com/bulkhead-firewall/bulkhead/policy/lint"
 )
@@ -26,7 +26,7 @@ func (a *app) usage(ctx context.Context, all []api.Policy, idle time.Duration) (
 	if a.Node != "" {
 		return counted, nil
 	}
-	request := api.ExposureRequest{Policies: true, Idle: cmp.Or(idle, exposure.DefaultIdle).String()}
+	request := api.ExposureRequest{Policies: true, Idle: cmp.Or(idle, threshold.DefaultIdle).String()}
 	x, err := a.Client().Exposure(ctx, request)
 	switch {
 	case api.HasCode(err, api.NotFound) || api.HasCode(err, api.Denied):

@@ -13,9 +13,9 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
 	"github.com/bulkhead-firewall/bulkhead/internal/directory"
-	"github.com/bulkhead-firewall/bulkhead/internal/model/exposure"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/rollout"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/proposal"
+	"github.com/bulkhead-firewall/bulkhead/internal/rules/threshold"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/trial"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 )
@@ -101,7 +101,7 @@ func (v *flags) register(cmd *cobra.Command) {
 	f.BoolVar(&v.closeNode, "close-node", false, "restrict the node and host-network containers as clients; the first run blocks nothing")
 	f.BoolVar(&v.routes, "routes", false, "only allow the calls that Ingresses and Gateway API routes declare")
 	f.BoolVar(&v.prune, "prune", false, "only remove the permissions that you denied, that are unused, or that name missing namespaces")
-	f.DurationVar(&v.Idle, "idle", exposure.DefaultIdle, "count a permission as unused after this long")
+	f.DurationVar(&v.Idle, "idle", threshold.DefaultIdle, "count a permission as unused after this long")
 	f.BoolVar(&v.DryRun, "dry-run", false, "only print the plan; ask nothing and change nothing")
 	f.BoolVar(&v.takeOver, "take-over", false, "only bring the changes of live commands, such as allow and deny, into the files of --out")
 	f.DurationVar(&v.Trial, "trial", 0, "let the named services make new calls for this long (1s to 168h)")

@@ -15,9 +15,6 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// DefaultIdle is how long a permission may be unused before it is offered for removal.
-const DefaultIdle = 30 * 24 * time.Hour
-
 // UnseenUse is how long after its last record a call may go on without another. The kernel logs a call once a minute, and
 // a UDP flow bypasses the counters for 30 seconds at a time. The first use is always recorded immediately.
 const UnseenUse = 90 * time.Second

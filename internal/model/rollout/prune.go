@@ -7,11 +7,11 @@ import (
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
-	"github.com/bulkhead-firewall/bulkhead/internal/model/exposure"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/permit"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/reasons"
+	"github.com/bulkhead-firewall/bulkhead/internal/rules/threshold"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/advice"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/count"
@@ -102,7 +102,7 @@ func (r *Run) PruneCommand() Suggestion {
 }
 
 func (r *Run) withIdle(c command.Command) command.Command {
-	if r.Opts.Idle > 0 && r.Opts.Idle != exposure.DefaultIdle {
+	if r.Opts.Idle > 0 && r.Opts.Idle != threshold.DefaultIdle {
 		return c.Option("--idle", r.Opts.Idle.String())
 	}
 	return c

@@ -11,18 +11,15 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/ledger"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/routine"
 	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
+	"github.com/bulkhead-firewall/bulkhead/internal/rules/threshold"
 )
 
 // Edges outlast their node, but readiness needs more. Other nodes have its counts only as of their last doubling, and
 // the archive keeps the highest count instead of the sum. The start and the age of a workload are in no edge. So the
 // ledger keeps the readiness of each service.
 
-const (
-	// readinessEvery is the interval at which readiness is recorded without a query.
-	readinessEvery = 10 * time.Minute
-	// enoughUnseen is the highest [flow.Progress.Unseen] of a service whose counts suffice.
-	enoughUnseen = 0.01
-)
+// readinessEvery is the interval at which readiness is recorded without a query.
+const readinessEvery = 10 * time.Minute
 
 // readiness is the part of the progress of a service that must not be lost with a node.
 type readiness struct {
@@ -77,7 +74,7 @@ func (ob *Observer) recordReadiness(services []flow.Progress, running map[identi
 		ob.readiness.Add(s.String(), readiness{Day: today, Since: r.Since.UTC(), StartSeen: r.StartSeen})
 	}
 	for _, p := range services {
-		if p.EnoughTraffic && p.Unseen <= enoughUnseen && ob.now().Sub(p.LastNew) < flow.QuietEnough {
+		if p.EnoughTraffic && p.Unseen <= threshold.MaxUnseen && ob.now().Sub(p.LastNew) < flow.QuietEnough {
 			ob.readiness.Add(p.Service.String(), readiness{Day: today, Enough: edgeSet{p.LastNew.UTC(), p.Edges}})
 		}
 	}
@@ -89,7 +86,7 @@ func (ob *Observer) withReadiness(p flow.Progress) flow.Progress {
 	a := ob.readiness.Get(p.Service.String())
 	if p.Edges > 0 && p.Edges <= a.Enough.Edges && !p.LastNew.After(a.Enough.LastNew) {
 		p.EnoughTraffic = true
-		p.Unseen = min(p.Unseen, enoughUnseen)
+		p.Unseen = min(p.Unseen, threshold.MaxUnseen)
 	}
 	if p.Edges == 0 {
 		if !a.Since.IsZero() && !ob.IsForgotten(p.Service) {
