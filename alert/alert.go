@@ -108,18 +108,11 @@ type Alert struct {
 
 	foldKey string // deduplication key; if empty, Reason is used
 	why     string // distinguishes alerts of the same kind for rate limiting
-	known   bool   // the edge is in the baselines; copied to [Edge.Known]
-	until   string // the change that denied the connection; copied to [Edge.Until]
-	change  string // until, without the command that undoes the change; copied to [Edge.Change]
-	ruled   bool   // copied to [Edge.DeniedByRule]
 	repeat  bool   // only adds to the count of an event that was already reported; never starts a new alert
 
 	remedy remedy // the typed form of Advice; zero if it suggests no command, or the alert was decoded
 
-	quarantined bool // copied to [Edge.Quarantined]
-	nameMissed  bool // copied to [Edge.NameMissed]
-
-	sharedWith string // copied to [Edge.SharedWith]
+	edge Edge // the fields of its connection that an Alert lacks; edgeOf adds the others
 
 	closedPort bool // the server is a workload that does not listen on the port
 

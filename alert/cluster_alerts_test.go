@@ -178,7 +178,7 @@ func TestOutageOnOtherNode(t *testing.T) {
 	}
 	for i, change := range []string{"generation 7", "generation 8"} {
 		cut := sample("shop/web", "shop/db", 5432+uint16(i))
-		cut.until = change
+		cut.edge.Until = change
 		f.see(1, cut)
 		if i > 0 {
 			f.see(0, cut)

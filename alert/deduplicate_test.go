@@ -319,7 +319,7 @@ func TestOutageIsSentImmediately(t *testing.T) {
 	}
 	cut := func(port uint16, change string) Alert {
 		a := sample("shop/web", "shop/db", port)
-		a.until = change
+		a.edge.Until = change
 		return a
 	}
 	for _, st := range []struct {
@@ -344,7 +344,7 @@ func TestOutageIsSentImmediately(t *testing.T) {
 func TestClosedByAnotherChange(t *testing.T) {
 	b := newTestFolder()
 	a := sample("shop/web", "shop/db", 80)
-	a.until = "generation 7"
+	a.edge.Until = "generation 7"
 	b.see(time.Minute, a)
 	for _, passes := range []bool{true, false} {
 		b.Reconsider(func(*Alert, Edge) bool { return passes })
@@ -359,12 +359,12 @@ func TestClosedByAnotherChange(t *testing.T) {
 func TestMutedClientIsCutOffAgain(t *testing.T) {
 	b := newTestFolder()
 	a := sample("shop/web", "shop/db", 5432)
-	a.until = "generation 7"
+	a.edge.Until = "generation 7"
 	b.see(time.Minute, a)
 	b.Reconsider(func(*Alert, Edge) bool { return true })
 	b.Mute(b.List()[0].ID, b.now.Add(8*time.Hour))
 	b.forward(30 * time.Second)
-	a.until, a.repeat = "generation 9", true
+	a.edge.Until, a.repeat = "generation 9", true
 	for _, want := range []string{"denied shop/web ×1", ""} {
 		if got := short(b.see(10*time.Second, a)); got != want {
 			t.Errorf("sent %q, want %q", got, want)
@@ -379,7 +379,7 @@ func TestMutedClientIsCutOff(t *testing.T) {
 	b.Mute(b.List()[0].ID, b.now.Add(8*time.Hour))
 	cut := func(change string) Alert {
 		a := sample("shop/cart", "shop/redis", 6379)
-		a.until = change
+		a.edge.Until = change
 		return a
 	}
 	for _, st := range []struct {

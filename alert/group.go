@@ -118,26 +118,18 @@ func (a Alert) overflow(after int) Alert {
 
 // edgeOf returns the connection of an alert.
 func edgeOf(a *Alert) Edge {
-	e := Edge{
-		Server:   a.Server.Service,
-		Name:     a.Server.Name,
-		Protocol: a.Protocol,
-		Port:     a.Port,
-		Verdict:  a.Verdict,
-		Count:    a.Count,
-		First:    a.First,
-		Last:     a.Last,
-		Reason:   a.Reason,
-		Known:    a.known,
-		Until:    a.until,
-		Change:   a.change,
-		Process:  a.Client.Process,
-	}
-	e.SharedWith = a.sharedWith
-	e.Quarantined = a.quarantined
-	e.DeniedByRule = a.ruled
-	e.NameMissed = a.nameMissed
+	e := a.edge
+	e.Server = a.Server.Service
+	e.Name = a.Server.Name
 	e.DisplayName = a.Server.DisplayName
+	e.Protocol = a.Protocol
+	e.Port = a.Port
+	e.Verdict = a.Verdict
+	e.Count = a.Count
+	e.First = a.First
+	e.Last = a.Last
+	e.Reason = a.Reason
+	e.Process = a.Client.Process
 	if e.Server == "world" && a.Server.Addr.IsValid() {
 		e.Server = a.Server.Addr.String()
 	}

@@ -46,9 +46,7 @@ func connection(c *Case) (Alert, flow.Key) {
 		Count:    max(r.Count, 1),
 		First:    r.Time,
 		Last:     r.Time,
-		known:    c.Known,
-		until:    c.Until,
-		change:   c.Change,
+		edge:     Edge{Known: c.Known, Until: c.Until, Change: c.Change},
 		repeat:   c.Repeat,
 	}
 	a.Client.Process = c.Process
@@ -61,7 +59,7 @@ func connection(c *Case) (Alert, flow.Key) {
 		if len(c.Names) > 0 {
 			a.Server.Name = c.Names[0]
 		}
-		a.nameMissed = c.NameMissed
+		a.edge.NameMissed = c.NameMissed
 	}
 	return a, k
 }
@@ -136,7 +134,8 @@ func (a *Alert) explainDenial(c *Case, k flow.Key) {
 		a.Severity = Severity(side.Severity)
 	}
 
-	if a.quarantined = c.ClientQuarantined || c.ServerQuarantined && dir == policy.Ingress; a.quarantined {
+	if c.ClientQuarantined || c.ServerQuarantined && dir == policy.Ingress {
+		a.edge.Quarantined = true
 		if a.Violated == "" { // the peer's built-in rule has no policy, and scripts expect the same name from either end
 			a.Breaks, a.Violated = quarantineViolation(k, dir)
 		}
@@ -146,7 +145,8 @@ func (a *Alert) explainDenial(c *Case, k flow.Key) {
 
 	// A Deny rule at the other end also defeats the command that allows the call.
 	for _, end := range []policy.SideDecision{side, c.Decision.Egress, c.Decision.Ingress} {
-		if a.ruled = end.Rule != "" && end.Verdict != policy.Allow; a.ruled {
+		if end.Rule != "" && end.Verdict != policy.Allow {
+			a.edge.DeniedByRule = true
 			a.Advice = fmt.Sprintf("if this is expected, narrow rule %s, which denies it; details: %s", a.policyName(end.Rule), a.explain(k))
 			return
 		}

@@ -33,8 +33,8 @@ func TestListDescribesChangesLocally(t *testing.T) {
 	const local = change + ToUndo + ", on n2: bulkhead policy rollback 9)"
 	f := newTestFolder()
 	denial := sample("shop/web", "shop/db", 5432)
-	denial.change = change
-	denial.until = remote
+	denial.edge.Change = change
+	denial.edge.Until = remote
 	f.see(time.Minute, denial)
 
 	for _, tt := range []struct {

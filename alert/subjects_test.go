@@ -18,17 +18,17 @@ func TestOutageIsItsOwnAlert(t *testing.T) {
 	b := newTestFolder()
 	wrong := b.see(time.Minute, sample("shop/web", "shop/vault", 8200))
 	db, cache := sample("shop/web", "shop/db", 5432), sample("shop/web", "shop/cache", 6379)
-	db.until = "generation 7" + ToUndo + ": bulkhead policy rollback 6)"
-	cache.until = db.until
+	db.edge.Until = "generation 7" + ToUndo + ": bulkhead policy rollback 6)"
+	cache.edge.Until = db.edge.Until
 	sent := b.see(time.Minute, db, cache)
 	if len(sent) != 1 || sent[0].ID == wrong[0].ID {
 		t.Fatalf("sent %+v after %+v", sent, wrong)
 	}
-	want := "passed until " + db.until + "; if these are expected: bulkhead allow " + sent[0].ID + " shop/db:TCP/5432 shop/cache:TCP/6379"
+	want := "passed until " + db.edge.Until + "; if these are expected: bulkhead allow " + sent[0].ID + " shop/db:TCP/5432 shop/cache:TCP/6379"
 	if sent[0].Advice != want {
 		t.Errorf("advice %q, want %q", sent[0].Advice, want)
 	}
-	db.until = "" // as if another change had followed
+	db.edge.Until = "" // as if another change had followed
 	b.see(time.Minute, db, sample("shop/web", "shop/billing", 5432))
 	if got, want := short(b.List()), "denied shop/web ×3 edges 2"; len(b.List()) != 2 || !strings.Contains(got, want) {
 		t.Errorf("alerts %q, want two, and among them %q", got, want)

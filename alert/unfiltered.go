@@ -16,7 +16,7 @@ func sharedAddress(c *Case) Alert {
 	a.Kind = DeniedBy
 	a.Severity = Medium
 	a.Verdict = policy.Alert
-	a.sharedWith = c.SharedWith
+	a.edge.SharedWith = c.SharedWith
 	a.Breaks, a.Violated = violation(c.Decision.Egress)
 	a.Reason = fmt.Sprintf("%s looked up and may have called %s: policy denies that name, but the connection was let through "+
 		"because the allowed name %s has the same address", a.Client.name(), a.target(k), c.SharedWith)
