@@ -31,10 +31,11 @@ func (ob *Observer) reviewRow(ev *Evidence, e *flow.Edge) api.HeldEdge {
 	if !decided && !e.Waits() && !e.Requested() {
 		return api.HeldEdge{}
 	}
-	row := api.HeldEdge{Edge: apirow.Edge(e), Reason: e.Held}
+	row := api.HeldEdge{Edge: apirow.Edge(e)}
 	decision, known := ob.lastingDecision(ev.View, e)
 	if known && impact.HasClientAddresses(e) {
-		if decision, row.Addresses, known = ob.decideOutsideClients(ev.View, e); !known && !decided {
+		decision, row.Addresses, known = ob.decideOutsideClients(ev.View, e)
+		if !known && !decided {
 			return api.HeldEdge{} // the user has denied each of them
 		}
 	}
@@ -44,39 +45,60 @@ func (ob *Observer) reviewRow(ev *Evidence, e *flow.Edge) api.HeldEdge {
 	if e.Passed() > 0 {
 		row.Waiver = string(e.Waiver)
 	}
-	switch {
-	case decided:
-		row.State = decidedState(e.Decision)
-		row.Reason = cmp.Or(e.Held, requestReason(e, decision))
-	case e.Waits():
-		row.State = stateHeld
-	case known && allowedByRule(decision): // a rule was added since, so there is nothing to decide
-	case e.Alerted():
-		row.State = stateAlerted
-		row.Reason = cmp.Or(e.Held, requestReason(e, decision))
-	case known && decision.Verdict != policy.Allow:
-		row.State = stateDenied
-		row.Reason = cmp.Or(e.Held, requestReason(e, decision))
-		row.Futile = ob.reachesNoServer(ev, e)
-	}
-	if isPending := row.State == stateHeld || row.State == stateAlerted; isPending && lacksOnlyRule(e, &row) {
-		services := strings.Join(directory.WordsOf(ev.View).Names(row.DeniedBy), " or ")
-		row.Reason = "no policy of " + services + " allows this call; it passed only because of mode " + string(e.Waiver)
-	}
-	if known && outlivedPolicy(e, decision) {
-		row.Reason = "a policy denied it when it was seen; no policy applies to it now"
-	}
-	if row.UnknownPod && !decided && row.State != "" {
-		row.Reason += "; it is not known which " + directory.WordsOf(ev.View).Pod() + " had the address, so only a service can be allowed"
-	}
+	row.State = reviewState(e, decision, known)
+	row.Reason = reviewReason(ev.View, e, &row, decision, known)
+	row.Futile = row.State == stateDenied && ob.reachesNoServer(ev, e)
 	if decided {
 		row.By = e.Decision.By
 		row.Decided = &e.Decision.At
 		row.Drafted = e.Decision.Unapplied != nil && e.Decision.Unapplied.Accepted != e.Decision.Accepted
-	} else if job := directory.GuessedJob(ev.View, e.Client.Service); job != "" && row.State != "" {
-		row.Reason += "; " + directory.RunWarning("the client", job)
+	} else if row.State != "" {
+		row.Reason += identityWarnings(ev.View, e, &row)
 	}
 	return row
+}
+
+// reviewState returns the state of an edge, or "" if there is nothing to decide.
+func reviewState(e *flow.Edge, d policy.Decision, known bool) string {
+	switch {
+	case !e.Decision.At.IsZero():
+		return decidedState(e.Decision)
+	case e.Waits():
+		return stateHeld
+	case known && allowedByRule(d): // a rule was added since
+		return ""
+	case e.Alerted():
+		return stateAlerted
+	case known && d.Verdict != policy.Allow:
+		return stateDenied
+	}
+	return ""
+}
+
+// reviewReason explains the state of a row.
+func reviewReason(view *identity.View, e *flow.Edge, row *api.HeldEdge, d policy.Decision, known bool) string {
+	isPending := row.State == stateHeld || row.State == stateAlerted
+	switch {
+	case known && outlivedPolicy(e, d):
+		return "a policy denied it when it was seen; no policy applies to it now"
+	case isPending && lacksOnlyRule(e, row):
+		services := strings.Join(directory.WordsOf(view).Names(row.DeniedBy), " or ")
+		return "no policy of " + services + " allows this call; it passed only because of mode " + string(e.Waiver)
+	case row.State == stateHeld || row.State == "":
+		return e.Held
+	}
+	return cmp.Or(e.Held, requestReason(e, d))
+}
+
+// identityWarnings returns the clauses that a reason gets if an end of the edge is uncertain.
+func identityWarnings(view *identity.View, e *flow.Edge, row *api.HeldEdge) (text string) {
+	if row.UnknownPod {
+		text += "; it is not known which " + directory.WordsOf(view).Pod() + " had the address, so only a service can be allowed"
+	}
+	if job := directory.GuessedJob(view, e.Client.Service); job != "" {
+		text += "; " + directory.RunWarning("the client", job)
+	}
+	return text
 }
 
 // decidedState returns the state of an edge that has a decision, or "".
