@@ -70,7 +70,8 @@ func (p *prober) run() error {
 		if f.partOf != "" && !has[f.partOf] {
 			continue
 		}
-		if has[f.name] = !nft.SimulatedWithout(f.name) && f.probe(p); has[f.name] {
+		has[f.name] = !nft.SimulatedWithout(f.name) && f.probe(p)
+		if has[f.name] {
 			continue
 		}
 		//exhaustive:enforce

@@ -193,7 +193,8 @@ func withTransfer(list []*transfer, added *transfer) []*transfer {
 	out := []*transfer{added}
 	pieces := len(added.pieces)
 	for _, t := range list {
-		if pieces += len(t.pieces); pieces <= maxPieces && len(out) < maxTransfers {
+		pieces += len(t.pieces)
+		if pieces <= maxPieces && len(out) < maxTransfers {
 			out = append(out, t)
 		}
 	}

@@ -51,7 +51,8 @@ func (r *run) planPruning(ctx context.Context, now *rollout.Facts) (rollout.Plan
 			return missing[namespace]
 		}
 		err := r.env.Kube.Get(ctx, "/api/v1/namespaces/"+url.PathEscape(namespace), &corev1.Namespace{})
-		if missing[namespace] = api.HasCode(err, api.NotFound); err != nil && !missing[namespace] && slices.Contains(r.Opts.Requested, rollout.Prune) {
+		missing[namespace] = api.HasCode(err, api.NotFound)
+		if err != nil && !missing[namespace] && slices.Contains(r.Opts.Requested, rollout.Prune) {
 			unknown.Waitf("", "it is unknown whether namespace %s exists, so its rules stay: %s", quote.Text(namespace), quote.Text(err.Error()))
 		}
 		return missing[namespace]

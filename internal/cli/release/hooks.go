@@ -166,7 +166,8 @@ func (t *timeline) denial(d dependency, clients []placed) (at moment, denied boo
 		}
 		for _, s := range stages {
 			willHaveRule := isMissing && op.schedule(placed{}).at(s) == applied
-			if at = (moment{i, s}); !willHaveRule && !t.satisfied(at, d) {
+			at = moment{i, s}
+			if !willHaveRule && !t.satisfied(at, d) {
 				return at, true
 			}
 		}

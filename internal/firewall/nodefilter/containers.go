@@ -140,7 +140,8 @@ func (c *containers) refreshGroups() {
 
 func (c *containers) findGroups() {
 	found, err := cgroups.Find()
-	if c.noPods = err; err == nil && len(found.Pods) == 0 {
+	c.noPods = err
+	if err == nil && len(found.Pods) == 0 {
 		c.noPods = errors.New("the pods are in no group of cgroup v2 that the daemon can find")
 	}
 

@@ -112,7 +112,8 @@ func (r *Run) Plan(ctx context.Context) error {
 // Advance records in the report that a step was applied.
 func (r *Run) Advance(step *Step) {
 	isAnswer := step.Action == Narrow || (step.Action == Revise && len(step.settles) == 0)
-	if step.State = Applied; isAnswer && len(step.Effect.Changes) == 0 {
+	step.State = Applied
+	if isAnswer && len(step.Effect.Changes) == 0 {
 		step.State = Recorded
 	}
 	if step.Action == Narrow && step.State == Recorded {

@@ -152,12 +152,12 @@ func (s *State) refusing(c policy.Connection, dir policy.Direction, d policy.Sid
 		return d
 	}
 
-	peers := []*identity.Workload{other.Workload}
-	if other.Workload == nil {
-		if peers = nil; dir == policy.Egress && other.Kind != identity.Node {
-			for _, b := range s.View.Backends(identity.VIPKey{Addr: other.Addr, Protocol: c.Protocol, Port: c.Port}) {
-				peers = append(peers, b.Workload)
-			}
+	var peers []*identity.Workload
+	if other.Workload != nil {
+		peers = append(peers, other.Workload)
+	} else if dir == policy.Egress && other.Kind != identity.Node {
+		for _, b := range s.View.Backends(identity.VIPKey{Addr: other.Addr, Protocol: c.Protocol, Port: c.Port}) {
+			peers = append(peers, b.Workload)
 		}
 	}
 	isFree := func(w *identity.Workload) bool { return s.knownQuarantine(end.Workload, w) == nil }

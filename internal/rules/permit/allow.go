@@ -107,7 +107,10 @@ func (w *Writer) allow(s *side, c Call) error {
 		return deniedBy(rules[0])
 	}
 
-	if s.allowed(allowing, denying) != nil || (c.Ahead && w.isOnlyOpen(s)) || (c.Own && w.lacksOwnRule(s)) {
+	isDenied := s.allowed(allowing, denying) != nil
+	isDeniedOnceIsolated := c.Ahead && w.isOnlyOpen(s)
+	wantsOwnRule := c.Own && w.lacksOwnRule(s)
+	if isDenied || isDeniedOnceIsolated || wantsOwnRule {
 		if err := w.addAllow(s, rules); err != nil {
 			return err
 		}

@@ -102,7 +102,8 @@ func (w *Watcher) findings(ctx context.Context, s *state.State, running members)
 				w.put(sub, r)
 			}
 		}
-		if f.scope = scopeOf(s, sub); f.kind != kindLost || f.lost != 0 {
+		f.scope = scopeOf(s, sub)
+		if f.kind != kindLost || f.lost != 0 {
 			found = append(found, f)
 		}
 	}

@@ -205,7 +205,8 @@ func (w *Watcher) Check(ctx context.Context) {
 	w.acceptAcknowledged(s, running, listed)
 	found, waiting := w.findings(ctx, s, running)
 	isOpen := w.report(ctx, s, found, listed)
-	if w.settled = nil; !waiting && !isOpen {
+	w.settled = nil
+	if !waiting && !isOpen {
 		w.settled = s
 	}
 }

@@ -66,7 +66,8 @@ func (st *State) publishQuarantines(orders []state.QuarantineOrder, signed []byt
 		}
 	}
 	for _, o := range orders {
-		if applying[o.Key()] = true; !o.Lift && len(applying) > state.MaxQuarantines {
+		applying[o.Key()] = true
+		if !o.Lift && len(applying) > state.MaxQuarantines {
 			return nil, api.Errorf(api.BadRequest, "more than %d quarantines; lift some, or quarantine whole services", state.MaxQuarantines)
 		}
 		o.Who = who

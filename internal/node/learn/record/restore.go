@@ -46,7 +46,8 @@ func (r *Recorder) recordRestore(stored transition, checkpoint time.Time) bool {
 	var later []api.RecordedChange
 	complete := true
 	for c := range r.changesBackward {
-		if complete = len(later) < maxCauses; !complete || !c.Time.After(checkpoint) {
+		complete = len(later) < maxCauses
+		if !complete || !c.Time.After(checkpoint) {
 			break
 		}
 		if c.Number < history.FirstObjectChange { // the Kubernetes API is not part of the backup

@@ -56,7 +56,8 @@ func (c *Member) onServices(context.Context, string, rpc.Raw) (pastServices, err
 	room := rpc.MaxResponse / 2
 	for _, r := range stopped {
 		raw, err := json.Marshal(r)
-		if room -= len(raw); err != nil || room < 0 {
+		room -= len(raw)
+		if err != nil || room < 0 {
 			return out, err
 		}
 		out.Services = append(out.Services, raw)
