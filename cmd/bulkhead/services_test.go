@@ -381,7 +381,7 @@ func TestGoneServices(t *testing.T) {
 
 	h.expect("exposure -A --details", 0, "^shop/between ", "!^shop/(gone|once|announced)", `\(12 without any policy\)`)
 	h.expect("exposure shop/hub", 0, "^Allowed, but never used: calls from shop/gone", "!calls from shop/between")
-	h.expect("exposure shop/hub --details", 0, `^excess +from shop/gone`, `^used +from shop/between`)
+	h.expect("exposure shop/hub --details", 0, `^unused +from shop/gone`, `^used +from shop/between`)
 	h.expect("explain default/shop-between default/shop-hub 80", 0, "^shop/between → shop/hub ")
 	h.expect("explain default/shop-announced default/shop-hub 81", 0, "^shop/announced → shop/hub ")
 	h.expect("mode", 0, "^shop/gone ", "!once")

@@ -59,7 +59,7 @@ func TestExposureFromFiles(t *testing.T) {
 	live := s.run(0, exposure, "used", "from shop/api", "shop/db ingress[0]", "implicit", "1 pair of services can connect (6 without")
 	peers, notes := live[:strings.Index(live, "CLASS")], live[strings.Index(live, "note: "):strings.Index(live, "To restrict")]
 	s.run(0, exposure+" -f policies.yaml -f workloads.json --flows graph.json", peers, notes)
-	s.run(1, exposure+" -f policies.yaml -f workloads.json", "excess")
+	s.run(1, exposure+" -f policies.yaml -f workloads.json", "unused")
 
 	// The observed calls may still be going on, so only a rule that was never used can be idle for a second.
 	s.run(0, "bulkhead allow shop/api shop/db 81")

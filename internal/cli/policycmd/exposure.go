@@ -25,13 +25,13 @@ service, it lists its clients and servers. --details adds each permission with t
   used      observed calls need it
   decided   it was answered, allowed in review or inferred, or it expires
   implicit  it needs no rule: the workload's node, and DNS
-  excess    it is allowed, but was never used; to remove it, run "bulkhead protect"
+  unused    it is allowed, but was never used; to remove it, run "bulkhead protect"
 
 With --since, it reads the recorded history instead: when each service was open, which changes allowed more, and who
 got in because of that. --details lists all periods and all clients.
 
 With -f, it needs no daemon. It reads policies and workloads from the files and traffic from --flows, and assumes
-mode enforce. With --fail-on-excess, the exit code is 1 if a service has excess or the traffic is incomplete.`
+mode enforce. With --fail-on-excess, the exit code is 1 if a permission is unused or the traffic is incomplete.`
 
 type exposureFlags struct {
 	paths []string
@@ -67,7 +67,7 @@ func Exposure(env *cli.Env) *cobra.Command {
 	env.FilesFlag(cmd, &f.paths)
 	cmd.Flags().StringVar(&f.flows, "flows", "", `with -f, the traffic that "bulkhead graph -o json" wrote`)
 	cmd.Flags().StringVar(&f.since, "since", "", "report the past, from a duration ago (30d), a date or a clock time")
-	cmd.Flags().BoolVar(&f.fail, "fail-on-excess", false, "exit with 1 if a service has excess")
+	cmd.Flags().BoolVar(&f.fail, "fail-on-excess", false, "exit with 1 if a permission is unused")
 	return env.Everyday(cmd, "list every permission with its rule, or with --since every period and client")
 }
 

@@ -115,7 +115,11 @@ func printService(v cli.View, s api.ServiceExposure, named *namedExposure) {
 
 	var rows [][]string
 	for _, p := range s.Permissions {
-		rows = append(rows, []string{p.Class, peerText(v, &p), p.Ports, cmp.Or(ruleText(v, p.Rule), "-"), cmp.Or(p.Reason, "-")})
+		class := p.Class
+		if class == api.ClassExcess {
+			class = "unused" // as in the column UNUSED
+		}
+		rows = append(rows, []string{class, peerText(v, &p), p.Ports, cmp.Or(ruleText(v, p.Rule), "-"), cmp.Or(p.Reason, "-")})
 	}
 	v.Detail().Line("")
 	v.Detail().Table("CLASS PEER PORTS RULE REASON", rows)

@@ -21,7 +21,7 @@ func (a *app) flowsForget() *cobra.Command {
 		Long: `Remove the learned calls from and to a service, namespace or Compose project, with their review decisions, on all nodes.
 
 A service that does not run is gone afterwards: exposure, totals and the map omit it, and rules that name it count
-as excess. Policies do not change, but "bulkhead policy generate" no longer keeps those rules. Calls that are still in
+as unused. Policies do not change, but "bulkhead policy generate" no longer keeps those rules. Calls that are still in
 use are learned again. To keep a copy, run "bulkhead flows export" first.
 
 The history is evidence, so it stays: "bulkhead flows" lists the calls until they expire.`,
