@@ -81,7 +81,7 @@ func (a *explainer) peerMismatch(p *policy.Policy, r policy.Rule, peer policy.Pe
 	_, isHost := HostPeer(a.view, a.other().Addr, a.c.Port)
 	switch {
 	case isHost && peer.Network == policy.NetworkWorld && a.dir == policy.Egress:
-		return "allowing egress to the world excludes nodes and the API server"
+		return "allowing egress to network: world excludes nodes and the API server"
 	case peer.IPBlock != nil:
 		return a.blockMismatch(peer.IPBlock, matchesWith)
 	case peer.PodSelector != nil || peer.NamespaceSelector != nil:

@@ -357,7 +357,7 @@ var kinds = []Kind{
 		Severity: Warning,
 		Needs:    true,
 		Title:    "Recorded traffic to a node relies on network: world",
-		Why: "Allowing egress to the world does not open nodes or the API server, so this traffic is denied. " +
+		Why: "Allowing egress to network: world does not open nodes or the API server, so this traffic is denied. " +
 			"The check needs --flows.",
 		Fix: "Add a rule with `apiServer: true` or `nodes: {}` and the port.",
 	},

@@ -60,7 +60,8 @@ func printQuarantinePreview(v cli.View, r QuarantineResult) {
 	if len(r.Clients) == 0 {
 		v.Prose("No client was seen to call it.")
 	} else {
-		v.Prose("These clients lose it: %s.", count.List(cli.Names(r.Clients, v.End), maxNames))
+		clients := cli.Names(r.Clients, func(c string) string { return cli.PeerName(v.End(c)) })
+		v.Prose("These clients lose it: %s.", count.List(clients, maxNames))
 	}
 	if r.Spared > 0 {
 		v.Prose("%s connected.", cli.Plural(r.Spared, "other replica stays", "other replicas stay"))

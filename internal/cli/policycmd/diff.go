@@ -26,7 +26,7 @@ func (a *app) policyDiff() *cobra.Command {
 
 FROM and TO are policy files, directories or comma-separated lists of them. They are compared without a
 daemon, for all ports and addresses, over the inventory given with -f (see "bulkhead policy verdicts").
-Policies given with -f apply to both sides. The result covers services, nodes, the world and the CIDR blocks
+Policies given with -f apply to both sides. The result covers services, nodes, outside addresses and the CIDR blocks
 in the policies. Use /dev/null as FROM to see everything that the policies deny. Exits with 1 if they differ.
 
 Without FROM and TO, the daemon previews the effect of the files on the recorded connections.`,

@@ -33,7 +33,7 @@ The output is the same array with "egress", "ingress" and "verdict" ("allow" or 
 "onDeny" ("reject" or "drop") if a policy sets it. A probe that cannot be evaluated has "error" instead.
 
 The verdicts match those that "bulkhead-lab probe" measures with real packets: a node can reach its own pods,
-DNS needs a rule, and an unknown address belongs to the world. Exits with 1 if a name is not in the inventory.`,
+DNS needs a rule, and an unknown address counts as outside. Exits with 1 if a name is not in the inventory.`,
 		Example: "  bulkhead policy verdicts -f policies/ -f cluster.yaml --probes probes.json",
 		Args:    cli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {

@@ -29,7 +29,7 @@ func Command(env *cli.Env) *cobra.Command {
 		Short: "Show the recorded connections that an upgrade to v0.5.0 would deny",
 		Long: `List the recorded connections that an upgrade to v0.5.0 would deny, whatever the modes are. Run it while the
 daemons still have the earlier version. It finds connections that pass only because an address is the resolver or
-the gateway of another workload, or because an unused podCIDR counts as "world". Resolvers are checked on all nodes,
+the gateway of another workload, or because an unused podCIDR counts as outside. Resolvers are checked on all nodes,
 gateways only on the node where it runs, and podCIDRs only through the Kubernetes API.
 
 Recent flows have exact addresses. Older connections are recorded only as "dns" or "node", so they are listed as

@@ -81,7 +81,7 @@ func (r ruleContext) ciliumEndpoints(v value) []policy.Peer {
 	// purely negative selectors also match identities without pod labels: nodes and the world.
 	podsOnly := v.object.Namespace == "" && !strings.Contains(fmt.Sprint(v.plain()), ciliumNamespace)
 	if !podsOnly && t.matches(nil) {
-		v.report(Exact, "has only negative conditions, so it also matches nodes and the world, as in Cilium")
+		v.report(Exact, "has only negative conditions, so it also matches nodes and outside addresses, as in Cilium")
 		peers = append(peers, notPods(nil)...)
 	}
 	return peers
