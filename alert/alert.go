@@ -190,7 +190,7 @@ type Edge struct {
 
 	Quarantined  bool `json:"quarantined,omitempty"`  // a quarantine blocked its latest connection
 	DeniedByRule bool `json:"deniedByRule,omitempty"` // a Deny rule matched its latest connection
-	NameMissed   bool `json:"nameMissed,omitempty"`   // the client may have looked up the address while no daemon read the responses
+	NameMissed   bool `json:"nameMissed,omitempty"`   // the client may have looked up the address while no daemon read the DNS responses
 
 	DisplayName string `json:"displayName,omitempty"` // of server, as in client
 

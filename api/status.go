@@ -29,8 +29,8 @@ type Status struct {
 	Cluster      *Members       `json:"cluster,omitempty"`      // nil: the node is alone
 	Kubernetes   *Kubernetes    `json:"kubernetes,omitempty"`   // nil: no API server is configured
 	Unchained    string         `json:"unchained,omitempty"`    // why new containers start without rules; also among the warnings
-	CNIConfDir   string         `json:"cniConfDir,omitempty"`   // where the plugin must be chained, if configured
-	CNIBinDirs   []string       `json:"cniBinDirs,omitempty"`   // where the runtime looks for plugins, if it reports that
+	CNIConfDir   string         `json:"cniConfDir,omitempty"`   // where the CNI plugin must be chained, if configured
+	CNIBinDirs   []string       `json:"cniBinDirs,omitempty"`   // where the runtime looks for CNI plugins, if it reports that
 	Unprotected  []Unprotected  `json:"unprotected,omitempty"`  // containers that ran without rules at the last check
 	Role         string         `json:"role,omitempty"`         // of the caller: viewer, operator or root
 
@@ -44,7 +44,7 @@ type Status struct {
 	CNIPlugins       []string `json:"cniPlugins,omitempty"`       // the chain that the runtime had loaded at the last check, if it reports that
 
 	Attachment       string `json:"attachment,omitempty"`       // how new pods get their rules: chain or nri; empty if they get none, or the node runs no pods
-	AttachmentReason string `json:"attachmentReason,omitempty"` // with nri: why the plugin is not chained
+	AttachmentReason string `json:"attachmentReason,omitempty"` // with nri: why the CNI plugin is not chained
 	NRI              bool   `json:"nri,omitempty"`              // the daemon is registered with the runtime's NRI, whether or not pods need that
 
 	WithoutDaemon string `json:"withoutDaemon,omitempty"` // what new containers do if the daemon goes down now: start or wait; empty if that is not known

@@ -113,7 +113,7 @@ func advice(err error) string {
 	case errors.Is(err, fs.ErrPermission):
 		return "; run it as root, with CAP_DAC_OVERRIDE if another user owns the folder"
 	case errors.Is(err, fs.ErrNotExist): // only the plugin directory can be missing: the configuration directory was already read
-		return "; name the folder of the runtime's plugins: --bin-dir"
+		return "; name the folder of the runtime's CNI plugins: --bin-dir"
 	}
 	return ""
 }

@@ -140,7 +140,7 @@ func TestPlugins(t *testing.T) {
 	n.daemon()
 	n.must(os.Remove(n.root + plugins))
 	n.write(lists+"88-more.conflist", main)
-	const advice = "name the folder of the runtime's plugins: --bin-dir"
+	const advice = "name the folder of the runtime's CNI plugins: --bin-dir"
 	if out := n.want(exitError, advice, "install", "--all"); strings.Count(out, advice) != 1 {
 		t.Errorf("said for each list: %s", out)
 	}

@@ -2908,7 +2908,7 @@ spec:
         - {name: sandboxes, mountPath: /var/lib/containerd/io.containerd.grpc.v1.cri/sandboxes, readOnly: true, mountPropagation: HostToContainer}
         - {name: cni-cache, mountPath: /var/lib/cni, readOnly: true}
         - {name: cni-conf, mountPath: /etc/cni/net.d, readOnly: true}
-      # Puts the plugin into the node's CNI chain once the daemon answers, and again whenever the main plugin
+      # Puts the CNI plugin into the node's chain once the daemon answers, and again whenever the network plugin
       # rewrites its configuration.
       - name: install
         image: ghcr.io/bulkhead-firewall/bulkhead:dev

@@ -136,7 +136,7 @@ tests:
     - exp_labels: {severity: warning, instance: a}
       exp_annotations:
         summary: "Containers without rules on a: 2"
-        description: They started before Bulkhead was installed, or bypassed its plugin. Run "bulkhead adopt" there.
+        description: They started before Bulkhead was installed, or bypassed its CNI plugin. Run "bulkhead adopt" there.
         runbook_url: https://github.com/bulkhead-firewall/bulkhead/blob/main/docs/reference/monitoring.md#bulkheadunprotectedcontainers
 - name: the plugin is not chained
   interval: 1m

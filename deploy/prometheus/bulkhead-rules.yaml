@@ -25,7 +25,7 @@ groups:
     labels: {severity: warning}
     annotations:
       summary: "Containers without rules on {{ $labels.instance }}: {{ $value }}"
-      description: They started before Bulkhead was installed, or bypassed its plugin. Run "bulkhead adopt" there.
+      description: They started before Bulkhead was installed, or bypassed its CNI plugin. Run "bulkhead adopt" there.
       runbook_url: https://github.com/bulkhead-firewall/bulkhead/blob/main/docs/reference/monitoring.md#bulkheadunprotectedcontainers
   - alert: BulkheadNotChained
     expr: bulkhead_cni_chained == 0

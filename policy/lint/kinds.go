@@ -248,7 +248,7 @@ var kinds = []Kind{
 		ID:       checkDNSTCP,
 		Severity: Note,
 		Title:    "DNS is allowed over UDP only",
-		Why:      "If a response does not fit in a datagram, the client retries over TCP (RFC 7766).",
+		Why:      "If a DNS response does not fit in a datagram, the client retries over TCP (RFC 7766).",
 		Fix:      "Add TCP port 53.",
 	},
 	{

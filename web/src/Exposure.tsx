@@ -18,7 +18,7 @@ export function Exposure({ name, version }: { name: string; version: string }) {
       {value && own && (
         <>
           <p>
-            <strong class={own.excess ? 'wait' : 'good'}>{own.excess ? count(own.excess, 'excess permission') : '✓ no excess'}</strong>
+            <strong class={own.excess ? 'wait' : 'good'}>{own.excess ? count(own.excess, 'unused permission') : '✓ no unused permission'}</strong>
             : {count(own.ingress.services, 'service')} can reach it, and it can reach {own.egress.services}
           </p>
           {own.lookups && <p>It can look up {own.lookups.names.length ? `only these outside names: ${show(own.lookups.names.join(', '))}` : 'no outside name'}.</p>}
@@ -39,8 +39,8 @@ function Permissions({ list }: { list: Permission[] }) {
     <ul class="plain">
       {list.map((p) => (
         <li key={JSON.stringify(p)}>
-          {p.direction === 'ingress' ? 'from' : 'to'} {namedAs(p.display?.peer, p.peer)}{p.except && ` except ${show((p.display?.except ?? p.except).join(', '))}`}: {p.ports}{' '}
-          <span class="hint">{show([p.class, p.rule, p.reason, p.workload].filter(Boolean).join(' · '))}</span>
+          {p.direction === 'ingress' ? 'from' : 'to'} {p.peer === 'world' ? 'outside' : namedAs(p.display?.peer, p.peer)}{p.except && ` except ${show((p.display?.except ?? p.except).join(', '))}`}: {p.ports}{' '}
+          <span class="hint">{show([p.class === 'excess' ? 'unused' : p.class, p.rule, p.reason, p.workload].filter(Boolean).join(' · '))}</span>
         </li>
       ))}
     </ul>

@@ -64,7 +64,7 @@ const names = (r: QuarantineResult) => r.quarantines.map((q) => named(q.name)).j
 
 function describe(r: QuarantineResult): string {
   if (r.lifted) return `The policies and the mode of ${names(r)} will apply again.`;
-  const clients = r.clients?.length ? `These clients lose it: ${r.clients.map((c) => named(c)).join(', ')}.` : 'No client was seen to call it.';
+  const clients = r.clients?.length ? `These clients lose it: ${r.clients.map((c) => (c === 'world' ? 'outside' : named(c))).join(', ')}.` : 'No client was seen to call it.';
   return `${names(r)} will reach nothing. ${clients}` + (r.spared ? ` Still connected: ${count(r.spared, 'other replica')}.` : '');
 }
 

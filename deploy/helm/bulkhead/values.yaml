@@ -20,7 +20,7 @@ failurePolicy: auto
 # Register new nodes with this taint. Setting it grants the daemons the permission to patch nodes.
 startupTaint: ""
 
-# Do not add a chained copy of the main plugin's CNI file. Set this if containerd's max_conf_num is not 1.
+# Do not add a chained copy of the network plugin's CNI file. Set this if containerd's max_conf_num is not 1.
 noCNICopy: false
 
 # k3s, rke2, k0s, microk8s, gke or openshift: selects the directories below. Helm detects it from the nodes; set it

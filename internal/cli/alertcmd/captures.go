@@ -92,7 +92,7 @@ func (a *app) saveCaptures(ctx context.Context, list []alert.Alert, dir string) 
 	if missing := coverage.Gaps(); len(missing) > 0 {
 		errs = append(errs, fmt.Errorf("any captures on %s were not saved; try again when all nodes answer", cli.NodeNames(missing)))
 	} else if len(captures) == 0 {
-		return fmt.Errorf(`alert %s: no node has a capture; a response with "do: capture" writes one`, quote.Text(list[0].ID))
+		return fmt.Errorf(`alert %s: no node has a capture; an automatic response with "do: capture" writes one`, quote.Text(list[0].ID))
 	}
 	return errors.Join(errs...)
 }

@@ -130,7 +130,7 @@ func quarantineEnd(q api.Quarantine) string {
 		ends = append(ends, "with alert "+q.Alert)
 	}
 	if q.Reason != "" {
-		ends = append(ends, "with its response")
+		ends = append(ends, "with its automatic response")
 	}
 	return cmp.Or(strings.Join(ends, ", or "), "when lifted")
 }

@@ -145,7 +145,7 @@ func TestReachDaemon(t *testing.T) {
 		"expired login":   {server: apiServer{namespace: defaultNamespace, status: 401}, want: "rejected your credentials"},
 		"may not list":    {server: apiServer{namespace: defaultNamespace, status: 403}, want: "denied: user dev is refused; to reach the Bulkhead daemons"},
 		"may not exec":    {server: apiServer{namespace: defaultNamespace, daemons: both, refuse: "/exec", status: 403}, want: "denied: user dev is refused; to reach"},
-		"older daemon":    {server: apiServer{namespace: defaultNamespace, daemons: map[string]container{"a": released}}, want: "version mismatch: this plugin (v2) cannot use the daemon on node a (image bulkhead:old)"},
+		"older daemon":    {server: apiServer{namespace: defaultNamespace, daemons: map[string]container{"a": released}}, want: "version mismatch: this kubectl plugin (v2) cannot use the daemon on node a (image bulkhead:old)"},
 		"newer daemon":    {server: apiServer{namespace: defaultNamespace, daemons: map[string]container{"a": future}}, want: "cannot use the daemon on node a (v9)"},
 		"not a daemon":    {server: apiServer{namespace: defaultNamespace, daemons: map[string]container{"a": flood}}, want: "version mismatch"},
 	} {

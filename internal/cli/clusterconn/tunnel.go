@@ -188,7 +188,7 @@ func versionMismatch(pod *corev1.Pod, daemonVersion, pluginVersion string) error
 			daemonVersion = "image " + c.Image
 		}
 	}
-	return api.Errorf(api.NotReady, "version mismatch: this plugin (%s) cannot use the daemon on node %s (%s); "+
+	return api.Errorf(api.NotReady, "version mismatch: this kubectl plugin (%s) cannot use the daemon on node %s (%s); "+
 		"install the kubectl plugin and the chart from the same release",
 		pluginVersion, pod.Spec.NodeName, daemonVersion)
 }

@@ -34,7 +34,7 @@ func (r *run) decisions() (out Decisions) {
 	}
 	for _, id := range slices.Sorted(maps.Keys(sweeps)) {
 		client := sweeps[id][0].Client
-		out.Sweeps = append(out.Sweeps, r.invoked(rollout.Sayf("%s tried %s that no policy allows; to cut it off: %s",
+		out.Sweeps = append(out.Sweeps, r.invoked(rollout.Sayf("%s tried %s that policy denies; to cut it off: %s",
 			r.Facts.Words.End(client), cli.Plural(len(sweeps[id]), "port", "ports"), r.Facts.Suggest(advice.Quarantine, command.Quarantine(id), client))))
 	}
 

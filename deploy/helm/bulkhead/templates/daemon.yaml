@@ -99,7 +99,7 @@ spec:
         - {name: cni-cache, mountPath: /var/lib/cni, readOnly: true}
         - {name: cni-conf, mountPath: {{ $host.cniConf }}, readOnly: true}
         {{- with .Values.extraVolumeMounts }}{{ toYaml . | nindent 8 }}{{ end }}
-      # Puts the plugin into the node's CNI chain once the daemon answers, and again whenever the main plugin
+      # Puts the CNI plugin into the node's chain once the daemon answers, and again whenever the network plugin
       # rewrites its configuration.
       - name: install
         image: {{ include "bulkhead.image" . }}

@@ -169,7 +169,7 @@ func (h *Handler) DockerResolverWarning() string {
 	if known := slices.Concat(runtimes.HostResolvers(), h.cfg.Resolvers); len(known) > 0 {
 		server = known[0].String()
 	}
-	return fmt.Sprintf("Docker resolves names for %s on the host, where bulkheadd cannot read the responses, "+
+	return fmt.Sprintf("Docker resolves names for %s on the host, where bulkheadd cannot read the DNS responses, "+
 		"so dnsName rules match nothing; give it CAP_NET_RAW and the host's /etc/resolv.conf, "+
 		`or set "dns": [%q] in /etc/docker/daemon.json and restart Docker, or set dns: %s in the Compose file`,
 		affected, server, server)

@@ -14,7 +14,7 @@ type Kubernetes struct {
 	InCluster  bool   // inCluster: use the pod's service account
 	DaemonSet  string // daemonSet: NAMESPACE/NAME of the DaemonSet that runs this daemon; when it is deleted, `bulkheadd cleanup` cleans the node up
 	CNIConfDir string // cniConfDir: directory of the runtime's networks. If set, the daemon is ready only while the CNI plugin is chained there or NRI is connected; the cleanup uses it too
-	CNIBinDir  string // cniBinDir: for the clean-up, the folder of the runtime's plugins; default: from the runtime's configuration
+	CNIBinDir  string // cniBinDir: for the clean-up, the folder of the runtime's CNI plugins; default: from the runtime's configuration
 
 	StartupTaint string // startupTaint: key of a taint that the daemon removes from its node when it is ready
 

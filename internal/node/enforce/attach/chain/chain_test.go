@@ -80,7 +80,7 @@ func TestNRIReplacesOnlyAMissingChain(t *testing.T) {
 
 func TestWrongPluginDirectory(t *testing.T) {
 	loaded := &runtimes.LoadedCNI{Dir: "/net.d", BinDirs: []string{"/a", "/b/"}, Plugins: []string{"ptp", "bulkhead-cni"}}
-	for dir, want := range map[string]string{"/b": "", "/c": "the runtime looks for plugins in /a and /b/, not /c"} {
+	for dir, want := range map[string]string{"/b": "", "/c": "the runtime looks for CNI plugins in /a and /b/, not /c"} {
 		n := Node{StateDir: t.TempDir(), ConfDir: "/net.d", BinDir: dir, Loaded: func(context.Context) *runtimes.LoadedCNI { return loaded }}
 		if got := n.check(t.Context()).Problem; !strings.Contains(got, want) || (got == "") != (want == "") {
 			t.Errorf("%s: got %q, want %q", dir, got, want)
@@ -136,7 +136,7 @@ func TestDirectoriesOfTheRuntime(t *testing.T) {
 		{"through a link", "/snap/7/bin", "ptp bulkhead-cni", "", false},
 		{"not chained yet", "/snap/7/bin", "ptp", "the runtime calls only ptp", false},
 		{"moved", "/snap/8/bin", "ptp bulkhead-cni", "new pods cannot start", true},
-		{"moved and unchained", "/snap/8/bin", "ptp", "start without rules: the runtime looks for plugins in /snap/8/bin", true},
+		{"moved and unchained", "/snap/8/bin", "ptp", "start without rules: the runtime looks for CNI plugins in /snap/8/bin", true},
 		{"not visible", "/hidden", "ptp bulkhead-cni", "may not start", false},
 	} {
 		m := Monitor{Node: Node{StateDir: t.TempDir(), ConfDir: "/snap/current/net", BinDir: "/snap/current/bin"}}

@@ -91,7 +91,7 @@ func (n Node) checkPodNetwork(ctx context.Context) State {
 			"new pods cannot start until the installer has repaired the chain: it names bulkhead-cni, which is not in %s; %s",
 			strings.Join(loaded.BinDirs, " or "), checkValues)}
 	case n.hasOtherBinDir(loaded):
-		return State{Problem: fmt.Sprintf("bulkhead-cni is chained, but %s, so new pods may not start or call an outdated plugin; %s",
+		return State{Problem: fmt.Sprintf("bulkhead-cni is chained, but %s, so new pods may not start or call an outdated CNI plugin; %s",
 			n.otherBinDir(loaded), checkValues)}
 	}
 	switch {
@@ -118,7 +118,7 @@ func (n Node) hasOtherBinDir(loaded *runtimes.LoadedCNI) bool {
 }
 
 func (n Node) otherBinDir(loaded *runtimes.LoadedCNI) string {
-	return fmt.Sprintf("the runtime looks for plugins in %s, not %s", strings.Join(loaded.BinDirs, " and "), n.BinDir)
+	return fmt.Sprintf("the runtime looks for CNI plugins in %s, not %s", strings.Join(loaded.BinDirs, " and "), n.BinDir)
 }
 
 func (n Node) whyUnchained(loaded *runtimes.LoadedCNI) string {

@@ -94,7 +94,7 @@ func (m *Meter) reportByPort(byPort bool) {
 		return
 	}
 	text := m.scope.String() + ": a reply set is full, " +
-		"so some responses are recognized by port instead of by peer; allowed traffic passes"
+		"so some replies are recognized by port instead of by peer; allowed traffic passes"
 	m.scope.Warn("replies", text)
 	m.byPortRounds++
 	if m.byPortRounds == byPortAlertRounds {
