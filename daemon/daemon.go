@@ -130,7 +130,7 @@ func (d *Daemon) work(ctx context.Context, socket *server.Server, watchdog *watc
 	d.notify(systemd.SdNotifyStopping)
 	n.History.Stopping()
 	n.Dataplane.Stop()
-	n.HandOver()
+	n.AddToLedger()
 	n.Cluster.Stop()
 	n.Shadows.Flush()
 	stopBackground()

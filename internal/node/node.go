@@ -202,8 +202,8 @@ func (n *Node) Restore() error {
 	return nil
 }
 
-// HandOver adds to the ledger all that this node has observed. Call it before the node leaves its cluster.
-func (n *Node) HandOver() {
-	n.Shadows.HandOver(true)
+// AddToLedger adds to the ledger all that this node has observed. Call it before the node leaves its cluster.
+func (n *Node) AddToLedger() {
+	n.Shadows.AddToLedger(true)
 	n.Alerting.StoreAlerts()
 }

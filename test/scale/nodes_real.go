@@ -40,7 +40,7 @@ func measureRealNodes() {
 	}
 	n.await("the withdrawal of redundant descriptions", func() bool {
 		before := crowd.SizeOf(observer.State)
-		time.Sleep(edgeshare.Handover + 10*time.Second)
+		time.Sleep(edgeshare.WithdrawDelay + 10*time.Second)
 		return crowd.SizeOf(observer.State).Descriptions == before.Descriptions
 	})
 	for _, daemon := range daemons {

@@ -57,7 +57,7 @@ func TestLowerModeExcusesOnlyMovedDenial(t *testing.T) {
 		preview.Transient.Changes = []permissionChange{{Service: x.client, Direction: "egress", Peer: x.server, Gains: "TCP/5432"}}
 		change := &turn{command: &command{preview: preview}, before: modes("enforce", "alert"), after: modes("alert", "enforce")}
 		c.edit(change)
-		if got := w.outrunsHandover(change, x); got != c.want {
+		if got := w.outrunsHeldDenial(change, x); got != c.want {
 			t.Errorf("%s: got %t, want %t", name, got, c.want)
 		}
 	}

@@ -93,7 +93,7 @@ func (k *checker) hasNoThirdState(t *turn) {
 
 	for _, s := range t.streams {
 		switch {
-		case k.isNamedGap(t, s.path.call, !s.passes), !s.passes && k.outrunsHandover(t, s.path.call):
+		case k.isNamedGap(t, s.path.call, !s.passes), !s.passes && k.outrunsHeldDenial(t, s.path.call):
 			k.counts[namedGaps]++
 		case s.passes:
 			k.counts[allowedInFlight] += s.exchanges
@@ -119,9 +119,9 @@ func (k *checker) hasNoThirdState(t *turn) {
 	}
 }
 
-// outrunsHandover reports whether a command lowered the mode of the only end that blocked a call, while its other end began
+// outrunsHeldDenial reports whether a command lowered the mode of the only end that blocked a call, while its other end began
 // to block it. A lower mode never waits, so the call can pass in between. The preview must list that call.
-func (w *world) outrunsHandover(t *turn, x call) bool {
+func (w *world) outrunsHeldDenial(t *turn, x call) bool {
 	if t.command == nil || t.command.preview == nil {
 		return false
 	}

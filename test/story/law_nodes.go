@@ -56,7 +56,7 @@ func (p *player) acrossReplacement(verb, node string, happen func(t *turn)) {
 	time.Sleep(time.Until(p.alertsDue)) // nor is an alert about an earlier step
 	addsSecond := len(p.hosts) == 1
 	before := p.decisions(addsSecond)
-	p.lastTurn = time.Now() // the numbers that it has listed are handed over like an observation
+	p.lastTurn = time.Now() // the numbers that it has listed are replicated like an observation
 	t := p.change(verb, func(t *turn) {
 		happen(t)
 		p.lastNews = t.began

@@ -30,8 +30,8 @@ var nodeEvents = []*action{
 // maxNodes limits the nodes of a story, each of which has a daemon.
 const maxNodes = 3
 
-// handoverDelay is the age at which what a daemon has observed outlasts its machine.
-const handoverDelay = 3 * time.Second
+// replicationDelay is the age at which what a daemon has observed outlasts its machine.
+const replicationDelay = 3 * time.Second
 
 func (p *player) addNode([]string) {
 	if !p.kubernetes {
@@ -145,7 +145,7 @@ func (p *player) endMachine(h *host, how string) {
 		}
 		h.stopDaemon(syscall.SIGTERM)
 	} else {
-		time.Sleep(handoverDelay - time.Since(p.lastTurn))
+		time.Sleep(replicationDelay - time.Since(p.lastTurn))
 		for _, s := range own {
 			orphans, s.pods = append(orphans, s.pods...), nil
 		}

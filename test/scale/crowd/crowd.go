@@ -84,7 +84,7 @@ func New(model Model, labelsOf func(Pod) map[string]string) *Crowd {
 		m.edges.Queue(model.Edges(number, c.clock, Connections), nil)
 	}
 
-	for quiet := 0; quiet < 2; c.clock = c.clock.Add(edgeshare.Handover) {
+	for quiet := 0; quiet < 2; c.clock = c.clock.Add(edgeshare.WithdrawDelay) {
 		quiet++
 		for concurrent := range slices.Chunk(c.members, 1+model.Nodes/50) {
 			c.index.Sync(c.shared)

@@ -24,7 +24,7 @@ func (am *Manager) restoreAlerts() {
 		am.log.Error("alerts lost", "err", err)
 	}
 	am.alerts.List.Restore(list)
-	am.handOver(list, nil)
+	am.addToLedger(list, nil)
 	for _, r := range list {
 		if s, err := identity.ParseService(r.Alert.Client.Service); err == nil && r.Alert.Kind == alert.Spoof {
 			am.dataplane.AddForeignSender(s)
@@ -47,7 +47,7 @@ func (am *Manager) StoreAlerts() {
 	am.storing.Lock()
 	defer am.storing.Unlock()
 	changed, removed := am.alerts.List.Changes()
-	am.handOver(changed, removed)
+	am.addToLedger(changed, removed)
 	am.inherit()
 	err := am.store.PutAlerts(changed, removed)
 	if err != nil {

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
-	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/dataplane/handover"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/dataplane/helddenial"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/routine"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/store"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/count"
@@ -23,14 +23,14 @@ const (
 	maxSurveyPause = 3 * time.Second
 )
 
-// heldDenials is the part of package handover that the workloads of a node share.
+// heldDenials is the part of package helddenial that the workloads of a node share.
 type heldDenials struct {
 	added  chan struct{} // size 1: a workload holds denials
-	survey atomic.Pointer[handover.Survey]
+	survey atomic.Pointer[helddenial.Survey]
 
 	// These are set before any goroutine starts.
-	startState *state.State                 // as the previous daemon left it; nil once the workloads are restored
-	stored     map[string][]handover.Denial // by workload; routineHeldDenials owns it
+	startState *state.State                   // as the previous daemon left it; nil once the workloads are restored
+	stored     map[string][]helddenial.Denial // by workload; routineHeldDenials owns it
 }
 
 // readHeldDenials notes where the previous daemon ended. Call it before the changes of other nodes are applied.
@@ -52,9 +52,9 @@ func (w *workload) withHeldDenials(f *facts, sides policy.Sides) policy.Sides {
 }
 
 // released returns a function that reports whether a denial is no longer needed in a state.
-func (dp *Manager) released(s *state.State) func(handover.Denial) bool {
+func (dp *Manager) released(s *state.State) func(helddenial.Denial) bool {
 	survey, digest := dp.held.survey.Load(), state.Digest{}
-	return func(d handover.Denial) bool {
+	return func(d helddenial.Denial) bool {
 		return dp.enforces(d.Peer, s.SetOf(d.Peer.ID)) || survey.Releases(s, d, digest)
 	}
 }
@@ -72,9 +72,9 @@ func (dp *Manager) routineHeldDenials(ctx context.Context) error {
 // surveyPeers stores the held denials, and schedules the workloads that can release some. It returns the time until the
 // next survey, if there are any.
 func (dp *Manager) surveyPeers(ctx context.Context) (pause time.Duration, holding bool) {
-	survey := &handover.Survey{Asked: time.Now()}
+	survey := &helddenial.Survey{Asked: time.Now()}
 	view := dp.index.View()
-	nodes, overdue, remote := map[string]bool{}, map[string]bool{}, map[string][]handover.Denial{}
+	nodes, overdue, remote := map[string]bool{}, map[string]bool{}, map[string][]helddenial.Denial{}
 	pause = maxSurveyPause
 	for _, w := range dp.all() {
 		for _, d := range w.held.Held() {
@@ -107,7 +107,7 @@ func (dp *Manager) surveyPeers(ctx context.Context) (pause time.Duration, holdin
 }
 
 // storeHeldDenials lets the denials outlast a restart of this daemon.
-func (dp *Manager) storeHeldDenials(byWorkload map[string][]handover.Denial) {
+func (dp *Manager) storeHeldDenials(byWorkload map[string][]helddenial.Denial) {
 	if len(byWorkload)+len(dp.held.stored) == 0 || reflect.DeepEqual(byWorkload, dp.held.stored) {
 		return
 	}

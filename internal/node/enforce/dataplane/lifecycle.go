@@ -59,12 +59,12 @@ func (dp *Manager) announce(w *workload) {
 	dp.hooks.Changed(w.id)
 }
 
-// dropWorkload stops and removes a workload. With handOver its rules stay for the next owner of the namespace. The
+// dropWorkload stops and removes a workload. With keepRules its rules stay for the next owner of the namespace. The
 // caller holds attaching.
-func (dp *Manager) dropWorkload(w *workload, cause string, handOver bool) {
+func (dp *Manager) dropWorkload(w *workload, cause string, keepRules bool) {
 	endCause := errRemoved
-	if handOver {
-		endCause = errHandedOver
+	if keepRules {
+		endCause = errRulesKept
 	}
 	w.end(endCause)
 	<-w.done

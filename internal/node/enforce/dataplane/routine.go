@@ -42,7 +42,7 @@ func (w *workload) routine(ctx context.Context) {
 			w.pollMonitors(monitor.Woken)
 		case due := <-w.rounds:
 			if !w.present(g) {
-				w.end(errHandedOver)
+				w.end(errRulesKept)
 				w.dp.withdraw(w, "its namespace is gone")
 				return
 			}

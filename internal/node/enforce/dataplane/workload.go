@@ -22,7 +22,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/netns"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/dataplane/backends"
-	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/dataplane/handover"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/dataplane/helddenial"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/dataplane/logguard"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/dataplane/lookups"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/dataplane/monitor"
@@ -89,7 +89,7 @@ type workload struct {
 
 	deniedPeers  deniedPeers
 	countedPeers countedPeers
-	held         handover.Holder
+	held         helddenial.Holder
 	recent       recentChanges
 	sessions     earlySessions
 	needsPolling atomic.Bool   // the goroutine has something to check every second
@@ -137,9 +137,9 @@ func (a activeRules) written() policy.Sides {
 
 // The causes of a workload's end.
 var (
-	errStopping   = errors.New("the daemon stops") // the rules stay
-	errHandedOver = errors.New("left")             // the rules stay: another workload takes them over, or the kernel deletes them
-	errRemoved    = errors.New("removed")          // the rules are removed
+	errStopping  = errors.New("the daemon stops") // the rules stay
+	errRulesKept = errors.New("left")             // the rules stay: another workload takes them over, or the kernel deletes them
+	errRemoved   = errors.New("removed")          // the rules are removed
 )
 
 func (w *workload) String() string {

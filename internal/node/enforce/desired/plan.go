@@ -76,7 +76,7 @@ func (st *State) newPlan(cause string) *Plan {
 // finish computes the difference from the current state and the store transaction. It fails if the policies are
 // invalid together.
 func (p *Plan) finish() (err error) {
-	p.handOver()
+	p.activateOverridden()
 	if err := p.Finish(); err != nil {
 		return err
 	}

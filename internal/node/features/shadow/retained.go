@@ -161,7 +161,7 @@ func (c *Counts) addKept() {
 			continue
 		}
 		key := ref.StoreKey()
-		k := c.tr.handover.table.Get(keptKey(ref, c.texts[key]))
+		k := c.tr.ledgerWriter.table.Get(keptKey(ref, c.texts[key]))
 		u := cmp.Or(c.used[key], &use{})
 		if ref.Shadow && u.Evidence != nil {
 			u.Evidence = maxEvidence(u.Evidence, cmp.Or(k.Evidence, &store.Evidence{}))

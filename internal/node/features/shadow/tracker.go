@@ -39,31 +39,31 @@ type Tracker struct {
 	hub       *fanout.Hub
 	ledger    *ledger.Ledger
 
-	shadows  shadows
-	hits     hits
-	handover *handover
-	counts   *fanout.Call[countsRequest, nodeCounts]
-	prepared atomic.Pointer[Counts] // of all nodes, for the next promotion
-	apply    desired.ApplyJudged
-	holds    atomic.Pointer[holds]
+	shadows      shadows
+	hits         hits
+	ledgerWriter *ledgerWriter
+	counts       *fanout.Call[countsRequest, nodeCounts]
+	prepared     atomic.Pointer[Counts] // of all nodes, for the next promotion
+	apply        desired.ApplyJudged
+	holds        atomic.Pointer[holds]
 }
 
 // New creates the Tracker.
 func New(e env.Env, desired *desired.State, dp *dataplane.Manager, observer *observe.Observer) *Tracker {
 	tr := &Tracker{
-		cfg:       e.Config,
-		log:       e.Log,
-		now:       e.Now,
-		store:     e.Store,
-		index:     e.Index,
-		alerts:    e.Alerts,
-		health:    e.Health,
-		desired:   desired,
-		dataplane: dp,
-		observer:  observer,
-		hub:       e.Hub,
-		ledger:    e.Ledger,
-		handover:  newHandover(e.Ledger),
+		cfg:          e.Config,
+		log:          e.Log,
+		now:          e.Now,
+		store:        e.Store,
+		index:        e.Index,
+		alerts:       e.Alerts,
+		health:       e.Health,
+		desired:      desired,
+		dataplane:    dp,
+		observer:     observer,
+		hub:          e.Hub,
+		ledger:       e.Ledger,
+		ledgerWriter: newLedgerWriter(e.Ledger),
 	}
 	tr.counts = fanout.Register(e.Hub, "counts", tr.localCounts)
 	tr.shadows.seen = map[store.PolicyRef]*evidence{}
@@ -91,7 +91,7 @@ func (tr *Tracker) Restore() {
 	}
 	tr.hits.resume(stopped, tr.now())
 	tr.hits.follow(policies, tr.now())
-	tr.restoreHandover(policies)
+	tr.restoreLedgerWriter(policies)
 }
 
 // Run stores evidence and counters and promotes shadows until ctx ends.
@@ -99,7 +99,7 @@ func (tr *Tracker) Run(ctx context.Context) error {
 	return routine.Every(ctx, shadowEvery, func() {
 		tr.storeEvidence()
 		tr.storeHits(false)
-		tr.HandOver(false)
+		tr.AddToLedger(false)
 		tr.promoteArmed(ctx)
 	})
 }

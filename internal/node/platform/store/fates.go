@@ -4,8 +4,8 @@ package store
 type Fate int
 
 const (
-	// HandedOver means that other nodes have it, and pass it on to those that join later.
-	HandedOver Fate = iota + 1
+	// Replicated means that other nodes have it, and pass it on to those that join later.
+	Replicated Fate = iota + 1
 	// NamedGap means that it is lost, and that answers which would include it say so.
 	NamedGap
 	// Disposable means that no decision needs it once the node and its workloads are gone.
@@ -19,14 +19,14 @@ var Fates = map[string]struct {
 	Why  string
 }{
 	// Intent.
-	"bucket policies":     {HandedOver, "replicated keys"},
-	"bucket modes":        {HandedOver, "replicated keys"},
-	"bucket said":         {HandedOver, "replicated keys, which are published right after the commit"},
-	"key defaultMode":     {HandedOver, "replicated keys"},
-	"key emergencySwitch": {HandedOver, "replicated keys"},
-	"key quarantines":     {HandedOver, "replicated keys"},
-	"bucket history":      {HandedOver, "every node records each change under one number, and a new node copies the history"},
-	"bucket texts":        {HandedOver, "with the history"},
+	"bucket policies":     {Replicated, "replicated keys"},
+	"bucket modes":        {Replicated, "replicated keys"},
+	"bucket said":         {Replicated, "replicated keys, which are published right after the commit"},
+	"key defaultMode":     {Replicated, "replicated keys"},
+	"key emergencySwitch": {Replicated, "replicated keys"},
+	"key quarantines":     {Replicated, "replicated keys"},
+	"bucket history":      {Replicated, "every node records each change under one number, and a new node copies the history"},
+	"bucket texts":        {Replicated, "with the history"},
 	"bucket textUses":     {Disposable, "derived from the history"},
 	"key historyBytes":    {Disposable, "derived from the history"},
 	"key pending":         {Disposable, "the change stays in the history of every node, where it can be undone"},
@@ -36,20 +36,20 @@ var Fates = map[string]struct {
 	"key membersRecorded": {Disposable, "marks a migration of this store"},
 
 	// Observations.
-	"bucket edges":         {HandedOver, "gossip, then the archive; counts may drop, so the ledger has the readiness that they gave"},
-	"bucket archive":       {HandedOver, "new nodes copy it"},
-	"bucket baseline":      {HandedOver, "with the edges and their review decisions"},
-	"bucket services":      {HandedOver, "new nodes copy those without a workload"},
-	"bucket ledger":        {HandedOver, "new nodes copy it"},
-	"bucket evidence":      {HandedOver, "the ledger"},
-	"bucket hits":          {HandedOver, "the ledger"},
-	"key countedUntil":     {HandedOver, "the ledger has the resulting time without counts"},
-	"bucket lookups":       {HandedOver, "the ledger"},
-	"bucket network setup": {HandedOver, "the ledger"},
-	"key volumes":          {HandedOver, "the ledger"},
+	"bucket edges":         {Replicated, "gossip, then the archive; counts may drop, so the ledger has the readiness that they gave"},
+	"bucket archive":       {Replicated, "new nodes copy it"},
+	"bucket baseline":      {Replicated, "with the edges and their review decisions"},
+	"bucket services":      {Replicated, "new nodes copy those without a workload"},
+	"bucket ledger":        {Replicated, "new nodes copy it"},
+	"bucket evidence":      {Replicated, "the ledger"},
+	"bucket hits":          {Replicated, "the ledger"},
+	"key countedUntil":     {Replicated, "the ledger has the resulting time without counts"},
+	"bucket lookups":       {Replicated, "the ledger"},
+	"bucket network setup": {Replicated, "the ledger"},
+	"key volumes":          {Replicated, "the ledger"},
 
 	// Alerts.
-	"bucket alerts":    {HandedOver, "the ledger, with acknowledgements and mutes"},
+	"bucket alerts":    {Replicated, "the ledger, with acknowledgements and mutes"},
 	"key responses":    {Disposable, "a capture ends with its node; responses that outlast it are replicated with their end"},
 	"bucket unsent":    {Disposable, "the alerts themselves are in the ledger"},
 	"bucket sinks":     {Disposable, "positions in the unsent alerts"},

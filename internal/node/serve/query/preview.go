@@ -12,7 +12,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/model/impact"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/sequence"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
-	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/dataplane/handover"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/dataplane/helddenial"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/desired"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/fanout"
 	"github.com/bulkhead-firewall/bulkhead/policy"
@@ -36,7 +36,7 @@ func (q *Service) Preview(ctx context.Context, r api.ApplyRequest) (api.Preview,
 		out.Order, out.Transient = sequence.Of(&p.Plan, q.Index.View())
 	} else {
 		before := p.Base().At(q.Index.View())
-		if calls, warning := handover.Unheld(before, before.With(p.After, p.Modes)); calls != nil {
+		if calls, warning := helddenial.Unheld(before, before.With(p.After, p.Modes)); calls != nil {
 			out.Transient, out.Warnings = calls, append(out.Warnings, warning)
 		}
 	}

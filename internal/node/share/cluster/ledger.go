@@ -43,7 +43,7 @@ func (c *Member) routineNews(ctx context.Context) error {
 		case <-c.ledger.HasUpdates():
 			batch, overflowed := c.ledger.TakeUpdates()
 			if overflowed {
-				c.edges.overflowed.Store(true) // routineHandover makes the others pull
+				c.edges.overflowed.Store(true) // routineArchiveSync makes the others pull
 			}
 			if batch != nil {
 				c.writeNews(slot, batch)

@@ -198,6 +198,6 @@ func (c *Member) Run(ctx context.Context) error {
 		return nil
 	}
 	routineJournal := func(ctx context.Context) error { return c.journal.run(ctx, c.State) }
-	return routine.Group(ctx, c.routineCluster, c.routineReplicatedKeys, c.routineSwitch, c.routineEdges, c.routineHandover,
+	return routine.Group(ctx, c.routineCluster, c.routineReplicatedKeys, c.routineSwitch, c.routineEdges, c.routineArchiveSync,
 		c.routineReplaced, c.routineEnded, c.routineSetup, c.routineSharedAlerts, c.routineNews, routineJournal)
 }

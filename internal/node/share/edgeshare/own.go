@@ -17,8 +17,8 @@ const (
 	maxSharedEdges = 4096
 	// maxSharedKey is the limit of package gossip for a key, in bytes.
 	maxSharedKey = 512
-	// Handover is how long a description stays after it has become redundant, so that every node has its replacement first.
-	Handover = time.Minute
+	// WithdrawDelay is how long a description stays after it has become redundant, so that every node has its replacement first.
+	WithdrawDelay = time.Minute
 )
 
 // Own tracks the edges that one node publishes. It is safe for concurrent use.
@@ -231,7 +231,7 @@ func (o *Own) chooseLocked(id string, s *shared, now time.Time) *flow.Edge {
 		}
 	case adds(&details, x.sumDescriptions(before).edge):
 	case !wasRedundant:
-		o.redundant[id] = now.Add(Handover)
+		o.redundant[id] = now.Add(WithdrawDelay)
 	case now.Before(withdrawAt):
 		o.redundant[id] = withdrawAt
 	default:

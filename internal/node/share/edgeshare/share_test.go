@@ -102,7 +102,7 @@ func (c *cluster) settle() {
 		if rounds > 20 {
 			c.t.Fatal("the nodes keep publishing")
 		}
-		c.now = c.now.Add(Handover)
+		c.now = c.now.Add(WithdrawDelay)
 	}
 }
 
@@ -325,7 +325,7 @@ func TestAnyOrderConverges(t *testing.T) {
 				local[i] = e
 				n.Queue([]flow.Edge{e}, nil)
 			case 3, 4, 5, 6:
-				c.now = c.now.Add(Handover / 2)
+				c.now = c.now.Add(WithdrawDelay / 2)
 				c.publish(n)
 			default:
 				c.fetch(n, c.nodes[random.IntN(len(c.nodes))])

@@ -72,7 +72,7 @@ func (h *History) Restore() error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	err := store.ReadLookups(h.store, h.records)
-	h.handOver(h.records)
+	h.addToLedger(h.records)
 	return err
 }
 
@@ -86,7 +86,7 @@ func (h *History) Store() error {
 	clear(h.unstored)
 	h.mu.Unlock()
 
-	h.handOver(changed)
+	h.addToLedger(changed)
 	err := store.PutLookups(h.store, changed)
 	if err != nil {
 		h.mu.Lock()

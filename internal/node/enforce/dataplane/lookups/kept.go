@@ -56,8 +56,8 @@ func mergeRecords(a, b Record) Record {
 	return out
 }
 
-// handOver adds to the ledger what that lacks of some records. A nil record was evicted.
-func (h *History) handOver(records map[string]*Record) {
+// addToLedger adds to the ledger what that lacks of some records. A nil record was evicted.
+func (h *History) addToLedger(records map[string]*Record) {
 	if h.kept == nil {
 		return
 	}

@@ -165,7 +165,7 @@ func (p *pool) pass(d time.Duration) {
 
 // sendNews passes what a node has observed to all nodes, and returns its size.
 func (m *member) sendNews() (bytes int) {
-	m.Shadows.HandOver(false)
+	m.Shadows.AddToLedger(false)
 	m.Alerting.StoreAlerts()
 	for batch, _ := m.Ledger.TakeUpdates(); batch != nil; batch, _ = m.Ledger.TakeUpdates() {
 		bytes += len(batch)

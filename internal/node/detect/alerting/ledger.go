@@ -98,8 +98,8 @@ func endsWithNode(a *alert.Alert) bool {
 	return a.Kind == alert.State || a.Kind == alert.InvalidConfig
 }
 
-// handOver adds the state of changed and removed alerts to the ledger, unless only their counts have grown a little.
-func (am *Manager) handOver(changed []alert.Record, removed []string) {
+// addToLedger adds the state of changed and removed alerts to the ledger, unless only their counts have grown a little.
+func (am *Manager) addToLedger(changed []alert.Record, removed []string) {
 	if am.reports == nil {
 		return
 	}

@@ -92,8 +92,8 @@ func (c *Member) onArchive(_ context.Context, _ string, request rpc.Raw) (rpc.Ra
 	return c.observer.ServeArchive(request)
 }
 
-// routineHandover synchronizes with random nodes until ctx ends.
-func (c *Member) routineHandover(ctx context.Context) error {
+// routineArchiveSync synchronizes with random nodes until ctx ends.
+func (c *Member) routineArchiveSync(ctx context.Context) error {
 	var members []string
 	var nextSync, nextOffer time.Time
 	var combined uint64

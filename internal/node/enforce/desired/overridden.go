@@ -7,9 +7,9 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/store"
 )
 
-// handOver activates the API objects that the removed policies of other sources have overridden. Doing so in the same
+// activateOverridden activates the API objects that the removed policies of other sources have overridden. Doing so in the same
 // plan leaves no moment in which neither applies.
-func (p *Plan) handOver() {
+func (p *Plan) activateOverridden() {
 	if p.overridden == nil || p.Cause == store.SourceKubernetes {
 		return
 	}
@@ -27,7 +27,7 @@ func (p *Plan) handOver() {
 	}
 }
 
-// localChange returns the change as the node's history has it, where a handover to an API object is a removal.
+// localChange returns the change as the node's history has it, where the activation of an API object is a removal.
 func localChange(x state.PolicyChange) state.PolicyChange {
 	wasLocal := x.Before != nil && x.Before.From != store.SourceKubernetes
 	isObject := x.After != nil && x.After.From == store.SourceKubernetes

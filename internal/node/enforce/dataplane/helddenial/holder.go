@@ -1,9 +1,9 @@
-// Package handover keeps a call denied while a change of policy moves its denial from one end to the other.
+// Package helddenial keeps a call denied while a change of policy moves its denial from one end to the other.
 //
 // The two ends apply a change at different moments, so the call would pass if the end that stops denying it came first.
 // That end therefore holds its denial until the node of the other confirms its rules, however long that takes. It holds
 // only calls that the new state denies too, so no permission waits.
-package handover
+package helddenial
 
 import (
 	"cmp"

@@ -27,18 +27,18 @@ const (
 // clockUnset is earlier than any time of a correct clock.
 var clockUnset = time.Date(2020, 1, 1, 0, 0, 0, 0, time.UTC)
 
-// handover adds the counts of this node to the ledger.
-type handover struct {
+// ledgerWriter adds the counts of this node to the ledger.
+type ledgerWriter struct {
 	table *ledger.Table[retained]
 	turn  float64 // of this node among all, from 0 to 1
 
 	mu    sync.Mutex
 	of    *desired.Policies
-	texts map[store.PolicyRef]*handedText // the replicated ones
+	texts map[store.PolicyRef]*addedText // the replicated ones
 }
 
-// handedText is the state of one text of a policy.
-type handedText struct {
+// addedText is the state of one text of a policy.
+type addedText struct {
 	hash   store.Hash
 	sum    string    // see textSum
 	key    string    // in the ledger
@@ -46,30 +46,30 @@ type handedText struct {
 	at     time.Time // when they last were
 }
 
-func newHandover(l *ledger.Ledger) *handover {
-	return &handover{table: ledger.Register(l, "counts", retainedRules), turn: rand.Float64()}
+func newLedgerWriter(l *ledger.Ledger) *ledgerWriter {
+	return &ledgerWriter{table: ledger.Register(l, "counts", retainedRules), turn: rand.Float64()}
 }
 
 // followLocked updates the texts.
-func (h *handover) followLocked(snap *desired.Policies) {
+func (h *ledgerWriter) followLocked(snap *desired.Policies) {
 	if h.of == snap {
 		return
 	}
-	next := map[store.PolicyRef]*handedText{}
+	next := map[store.PolicyRef]*addedText{}
 	for ref, p := range snap.ByRef {
 		if known := h.texts[ref]; known != nil && isReplicated(p.From) && h.of.ByRef[ref].Text == p.Text {
 			next[ref] = known
 		} else if isReplicated(p.From) {
 			hash := store.HashOf(p.Text)
-			next[ref] = &handedText{hash: hash, sum: textSum(p.Text), key: keptKey(ref, hash)}
+			next[ref] = &addedText{hash: hash, sum: textSum(p.Text), key: keptKey(ref, hash)}
 		}
 	}
 	h.of, h.texts = snap, next
 }
 
-// restoreHandover assumes that the previous daemon has added its connections, unless the ledger has none.
-func (tr *Tracker) restoreHandover(snap *desired.Policies) {
-	h := tr.handover
+// restoreLedgerWriter assumes that the previous daemon has added its connections, unless the ledger has none.
+func (tr *Tracker) restoreLedgerWriter(snap *desired.Policies) {
+	h := tr.ledgerWriter
 	if h.table == nil {
 		return
 	}
@@ -86,7 +86,7 @@ func (tr *Tracker) restoreHandover(snap *desired.Policies) {
 // noteChange records which texts a plan ends, so that their counts restart if they return, and which promotions it
 // schedules.
 func (tr *Tracker) noteChange(p *desired.Plan) {
-	h := tr.handover
+	h := tr.ledgerWriter
 	if h.table == nil {
 		return
 	}
@@ -113,13 +113,13 @@ func (tr *Tracker) noteChange(p *desired.Plan) {
 
 // schedule records that this node promotes a shadow.
 func (tr *Tracker) schedule(key string, after uint64) {
-	k := tr.handover.table.Get(key)
-	tr.handover.table.Add(key, retained{Ended: k.Ended, Schedule: schedule{Turn: k.Schedule.Turn + 1, After: after, Node: tr.cfg.Node}})
+	k := tr.ledgerWriter.table.Get(key)
+	tr.ledgerWriter.table.Add(key, retained{Ended: k.Ended, Schedule: schedule{Turn: k.Schedule.Turn + 1, After: after, Node: tr.cfg.Node}})
 }
 
-// HandOver adds the counts of this node to the ledger. Unless all is set, it leaves those that can wait.
-func (tr *Tracker) HandOver(all bool) {
-	h := tr.handover
+// AddToLedger adds the counts of this node to the ledger. Unless all is set, it leaves those that can wait.
+func (tr *Tracker) AddToLedger(all bool) {
+	h := tr.ledgerWriter
 	if h.table == nil {
 		return
 	}
@@ -172,7 +172,7 @@ func (tr *Tracker) HandOver(all bool) {
 // followSchedule takes over the automatic promotion of a shadow whose node was removed or has lost its state. own is the
 // threshold on this node.
 func (tr *Tracker) followSchedule(ref store.PolicyRef, key string, own uint64, nodes func() ([]string, []api.MissingNode)) {
-	s := tr.handover.table.Get(key).Schedule
+	s := tr.ledgerWriter.table.Get(key).Schedule
 	if own > 0 && s.After == 0 { // an earlier release has scheduled it
 		tr.schedule(key, own)
 	}
