@@ -13,7 +13,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/node/nodetest/fixture"
 )
 
-// TestClusterDead verifies that the workloads of a dead node keep their identities only for the grace period, and
+// TestClusterDead verifies that the workloads of a dead node keep their identities only for cluster.grace, and
 // regain them when it returns. Policies follow both changes.
 func TestClusterDead(t *testing.T) {
 	t.Parallel()
@@ -176,7 +176,7 @@ func TestClusterPartition(t *testing.T) {
 }
 
 // TestClusterLeave verifies that a leaving node notifies the others when it stops, so that they do not wait for the
-// grace period. It can return with the same identity.
+// time of cluster.grace. It can return with the same identity.
 func TestClusterLeave(t *testing.T) {
 	t.Parallel()
 	l := newClusterLab(t, 2)

@@ -43,21 +43,21 @@ func main() {
 	os.Exit(code)
 }
 
-// grace is how long a command has to end after a signal. A request to the daemon is canceled within milliseconds.
-const grace = 500 * time.Millisecond
+// exitDelay is how long a command has to end after a signal. A request to the daemon is canceled within milliseconds.
+const exitDelay = 500 * time.Millisecond
 
-// exitOnSignal waits for a signal and calls stop to cancel the command. If the process is still running after the grace
-// period, exitOnSignal ends it, because a command that waits for input or computes does not notice the cancellation.
+// exitOnSignal waits for a signal and calls stop to cancel the command. If the process is still running after that
+// delay, exitOnSignal ends it, because a command that waits for input or computes does not notice the cancellation.
 func exitOnSignal(signals <-chan os.Signal, stop func()) {
 	s := <-signals
 	signal.Reset() // a second signal ends the process immediately
 	stop()
-	time.Sleep(grace)
+	time.Sleep(exitDelay)
 	cli.Closing.Lock() // waits for a cleanup that run has begun; never unlocked, because the process ends
 	number := s.(syscall.Signal)
 	if self, err := os.FindProcess(os.Getpid()); err == nil {
 		_ = self.Signal(number) // dying from the signal makes a calling shell script end too
 	}
-	time.Sleep(grace)
+	time.Sleep(exitDelay)
 	os.Exit(128 + int(number)) // reached if the signal is ignored, as in background jobs
 }

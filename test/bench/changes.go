@@ -151,7 +151,7 @@ func kernelMemory(e end) error {
 		if err = errors.Join(err, ns.Remove()); err != nil {
 			return err
 		}
-		time.Sleep(time.Second) // freed after a grace period
+		time.Sleep(time.Second) // freed after all RCU readers have finished
 	}
 	fmt.Printf("\nKernel memory of a pair, each with a peer of its own, guard included: %.0f bytes (median of %d)\n", median(held), len(held))
 	return nil

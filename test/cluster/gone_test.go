@@ -9,7 +9,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 )
 
-// TestGone kills the daemon of n3, whose containers run on: for the grace they are who they were, then
+// TestGone kills the daemon of n3, whose containers run on: for cluster.grace they are who they were, then
 // nobody's, and who they were again when the daemon is back. A node that is forgotten stays so, whoever
 // is restarted and whatever it says itself, until it is let back.
 func TestGone(t *testing.T) {
@@ -22,7 +22,7 @@ func TestGone(t *testing.T) {
 
 	lastAlive := time.Now()
 	must(t, fixture.KillDaemon("n3"))
-	// The grace starts after the last moment at which n1 did not consider n3 dead. Load can only make the measured
+	// The time of cluster.grace starts after the last moment at which n1 did not consider n3 dead. Load can only make the measured
 	// interval longer.
 	must(t, Until(ctx, "n1 considers n3 dead", func(ctx context.Context) (string, error) {
 		asked := time.Now()
@@ -35,12 +35,12 @@ func TestGone(t *testing.T) {
 	}))
 	if conn, err := fixture.First("shop/a3", server); err == nil {
 		conn.Close()
-	} else if time.Since(lastAlive) < shortGrace {
+	} else if time.Since(lastAlive) < shortClusterGrace {
 		t.Errorf("shop/a3 was denied during the grace period: %v", err)
 	}
 	must(t, fixture.Knows(ctx, "shop/a3", false, "n1"))
-	if kept := time.Since(lastAlive); kept < shortGrace {
-		t.Errorf("shop/a3 lost its identity %v after its node failed; want at least the grace of %v", kept, shortGrace)
+	if kept := time.Since(lastAlive); kept < shortClusterGrace {
+		t.Errorf("shop/a3 lost its identity %v after its node failed; want at least the grace of %v", kept, shortClusterGrace)
 	}
 	must(t, denied(ctx, fixture, "shop/a3", server))
 	must(t, denied(ctx, fixture, "shop/a3", fixture.Addr("shop/b2", false)))

@@ -57,11 +57,11 @@ type shared struct {
 
 var (
 	five  shared // as a cluster is by default
-	three shared // with a grace of shortGrace, and no wait at starts
+	three shared // with a cluster.grace of shortClusterGrace, and no wait at starts
 )
 
-// shortGrace is how long the nodes of three keep a dead node's containers known.
-const shortGrace = 3 * time.Second
+// shortClusterGrace is how long the nodes of three keep a dead node's containers known.
+const shortClusterGrace = 3 * time.Second
 
 // patience is how long a test may take, and what cleans up after it: a busy disk holds up each write by seconds.
 const patience = 4 * time.Minute
@@ -77,7 +77,7 @@ func soon(t *testing.T) context.Context {
 func fiveNodes(t *testing.T) *Fixture { return five.use(t, 5, nil) }
 
 func threeNodes(t *testing.T) *Fixture {
-	return three.use(t, 3, map[string]any{"grace": shortGrace.String(), "startWait": "0s"})
+	return three.use(t, 3, map[string]any{"grace": shortClusterGrace.String(), "startWait": "0s"})
 }
 
 // use gives the fixture, whole, healthy and without policies, and brings it back to that after the test.

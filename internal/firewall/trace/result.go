@@ -24,7 +24,7 @@ func (t *Trace) decided(events []traceEvent) (wait time.Duration, known bool) {
 	case t.to == nil && got.Steps[AtClientGuard].Fate == Passed:
 		return traceNode, true
 	case t.to != nil && got.Steps[AtServer].Fate == Passed && got.Steps[AtServer].Table != "":
-		return traceGrace, true
+		return lateEventsWait, true
 	}
 	return 0, false
 }

@@ -19,10 +19,10 @@ import (
 const (
 	// traceWait is the timeout of a probe, which may have to wait for neighbor resolution.
 	traceWait = time.Second
-	// traceGrace is how long to wait for events from other programs' rules after Bulkhead's rules have passed the
+	// lateEventsWait is how long to wait for events from other programs' rules after Bulkhead's rules have passed the
 	// probe. traceNode is used instead if the server is on another node.
-	traceGrace = 10 * time.Millisecond
-	traceNode  = 100 * time.Millisecond
+	lateEventsWait = 10 * time.Millisecond
+	traceNode      = 100 * time.Millisecond
 )
 
 // Probe is a packet that a [Trace] sends: a connection's first packet.
@@ -186,7 +186,7 @@ func (t *Trace) Close() error {
 func (t *Trace) collect(ctx context.Context) ([]traceEvent, error) {
 	var events []traceEvent
 	end := time.Now().Add(traceWait)
-	inGracePeriod := false
+	isDecided := false
 	for ctx.Err() == nil {
 		remaining := time.Until(end)
 		if remaining <= 0 {
@@ -197,9 +197,9 @@ func (t *Trace) collect(ctx context.Context) ([]traceEvent, error) {
 			return events, err
 		}
 		events = append(events, more...)
-		if grace, known := t.decided(events); known && !inGracePeriod {
-			inGracePeriod = true
-			end = time.Now().Add(grace)
+		if remainingWait, known := t.decided(events); known && !isDecided {
+			isDecided = true
+			end = time.Now().Add(remainingWait)
 		}
 	}
 	return events, ctx.Err()

@@ -21,10 +21,10 @@ const podNamespaces = "/run/netns/*"
 const fromAPI = "kubernetes"
 
 const (
-	// listedGrace is how long a pod that only the API lists is left to its runtime, which may be attaching or removing it.
-	listedGrace = 5 * time.Second
-	// unlocatedGrace is how long the API may list a pod whose namespace is gone. The kubelet reports that late.
-	unlocatedGrace = 30 * time.Second
+	// listedDelay is how long a pod that only the API lists is left to its runtime, which may be attaching or removing it.
+	listedDelay = 5 * time.Second
+	// unlocatedDelay is how long the API may list a pod whose namespace is gone. The kubelet reports that late.
+	unlocatedDelay = 30 * time.Second
 )
 
 var errNotLocated = errors.New("its runtime reports no network namespace, and none in /run/netns has its address")
@@ -95,7 +95,7 @@ func (h *Handler) withListed(list []runtimes.Container) []runtimes.Container {
 
 	ages := h.onlyListed.update(missed, h.now())
 	for _, w := range missed {
-		if ages[w.ID] < listedGrace {
+		if ages[w.ID] < listedDelay {
 			continue
 		}
 		c := runtimes.Container{Found: runtimes.Found{Namespace: w.Namespace, Name: w.Name, Labels: w.Labels, Source: fromAPI}}
@@ -104,7 +104,7 @@ func (h *Handler) withListed(list []runtimes.Container) []runtimes.Container {
 		if err == nil {
 			c.ID, c.NetNS = filepath.Base(path), path // w.ID stays that of its object
 		}
-		if err == nil || ages[w.ID] >= unlocatedGrace && !w.Unready { // a pod that is shutting down is unready
+		if err == nil || ages[w.ID] >= unlocatedDelay && !w.Unready { // a pod that is shutting down is unready
 			list = append(list, c)
 		}
 	}

@@ -14,9 +14,9 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/runtimes"
 )
 
-// unenforcedGrace is how long a container may be without rules before it raises an alert. A container that is starting or
+// unenforcedDelay is how long a container may be without rules before it raises an alert. A container that is starting or
 // ending can fail one adoption.
-const unenforcedGrace = 5 * time.Second
+const unenforcedDelay = 5 * time.Second
 
 // exposure is a container of an enforcing service that has no rules.
 type exposure struct {
@@ -41,7 +41,7 @@ func (h *Handler) keepUnprotected(remaining []candidate) {
 		if !known {
 			e.since = time.Now()
 		}
-		if !e.alerted && time.Since(e.since) >= unenforcedGrace {
+		if !e.alerted && time.Since(e.since) >= unenforcedDelay {
 			e.alerted = true
 			alerts = append(alerts, h.unenforcedAlert(cand))
 		}

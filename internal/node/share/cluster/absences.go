@@ -15,7 +15,7 @@ type absences struct {
 type absence struct {
 	missed  time.Time // when the node was first missed, if its time of death is unknown
 	removed time.Time // since when it counts as removed; zero while it is only missing
-	expired bool      // it was removed, or missing for longer than the grace period, so its endpoints are ignored
+	expired bool      // it was removed, or missing for longer than cluster.grace, so its endpoints are ignored
 	thinned bool      // some of its endpoints are withdrawn, because Kubernetes has deleted their pods
 }
 

@@ -16,7 +16,7 @@ import (
 const forgetAfter = time.Minute
 
 // checkAbsent withdraws the workloads of a node that does not answer, once their addresses may have been reused: when
-// the node is removed, when Kubernetes deletes their pods, and otherwise after the grace period.
+// the node is removed, when Kubernetes deletes their pods, and otherwise after cluster.grace.
 func (c *Member) checkAbsent(node string, since time.Time, removed bool) {
 	now := c.now()
 	// A host that has joined a Kubernetes cluster has no Node object, and no pods.

@@ -119,7 +119,7 @@ func (k *API) dropPod(name string) {
 	delete(k.terminating, name)
 }
 
-// Terminating reports whether the pod of a workload is being deleted. Such a pod can be ready until its grace period ends.
+// Terminating reports whether the pod of a workload is being deleted. Such a pod can be ready until it is killed.
 func (k *API) Terminating(w *identity.Workload) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()

@@ -97,7 +97,7 @@ func TestForget(t *testing.T) {
 func TestRetention(t *testing.T) {
 	a, stale, yearly, decided := newArchive(), edge("stale", 900*day), edge("yearly", 380*day), edge("decided", 900*day)
 	decided.Decision.At = decided.Last
-	for hour := range graceHours {
+	for hour := range hoursBeforeExpiry {
 		if a.Obsolete(&stale) {
 			t.Fatalf("expired %d hours after the upgrade", hour)
 		}

@@ -12,9 +12,9 @@ import (
 const (
 	// retention is how long an unused edge is kept. It covers a yearly job that runs a month late.
 	retention = 400 * 24 * time.Hour
-	// graceHours is how long a cluster must have run with this retention before any edge expires. It ensures that an
+	// hoursBeforeExpiry is how long a cluster must have run with this retention before any edge expires. It ensures that an
 	// upgrade from a release without retention does not delete edges immediately.
-	graceHours = 30 * 24
+	hoursBeforeExpiry = 30 * 24
 	// maxTombstones limits the remembered Forget calls; the oldest is dropped.
 	maxTombstones = 1024
 	// maxScope limits "namespace/name", in bytes.
@@ -29,7 +29,7 @@ var clockUnset = time.Date(2020, 1, 1, 0, 0, 0, 0, time.UTC)
 type meta struct {
 	// Clock follows the wall clock at no more than twice its speed, so that a jump forward expires nothing.
 	Clock     time.Time            `json:"clock"`
-	Hours     int                  `json:"hours"`     // of operation, the highest of any node, up to graceHours
+	Hours     int                  `json:"hours"`     // of operation, the highest of any node, up to hoursBeforeExpiry
 	Forgotten map[string]tombstone `json:"forgotten"` // by "namespace" or "namespace/name"
 }
 
@@ -50,7 +50,7 @@ func (a *Archive) AddHour() {
 	if m.Clock.After(now) || m.Clock.Before(clockUnset) {
 		m.Clock = now
 	}
-	m.Hours = min(m.Hours+1, graceHours)
+	m.Hours = min(m.Hours+1, hoursBeforeExpiry)
 	a.dirty[metaKey] = true
 	a.version++
 }
@@ -89,7 +89,7 @@ func (a *Archive) mergeMeta(hours int, forgotten map[string]tombstone) {
 	a.mu.Lock()
 	m := &a.meta
 	changed := false
-	m.Hours = min(max(m.Hours, hours), graceHours)
+	m.Hours = min(max(m.Hours, hours), hoursBeforeExpiry)
 	for scope, t := range forgotten {
 		if t.At.After(m.Forgotten[scope].At) && t.At.Sub(a.now()) < maxSkew && len(scope) <= maxScope {
 			m.Forgotten[scope] = t
@@ -120,7 +120,7 @@ func (a *Archive) Obsolete(e *flow.Edge) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	unused := e.Last.After(clockUnset) && a.meta.Clock.Sub(e.Last) > retention
-	expired := unused && a.meta.Hours >= graceHours && e.Decision.At.IsZero()
+	expired := unused && a.meta.Hours >= hoursBeforeExpiry && e.Decision.At.IsZero()
 	return expired || len(a.forgottenLocked(e)) > 0
 }
 
