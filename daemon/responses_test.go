@@ -30,7 +30,7 @@ func (p *process) responded(service, want string) alert.Alert {
 }
 
 // TestQuarantine verifies that the workload of an alert is reached only by its node and that its packets are captured, across
-// a restart, until the alert is acknowledged. A rule on trial only reports.
+// a restart, until the alert is acknowledged. A rule that is being tried only reports.
 func TestQuarantine(t *testing.T) {
 	t.Parallel()
 	n := newNode(t)

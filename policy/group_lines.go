@@ -46,12 +46,12 @@ func (f *file) largeGroup(d *document) bool {
 	}
 
 	// Validate the shortened document in a separate file value, so that a failure leaves f unchanged.
-	trial := file{name: f.name, among: f.among, seen: map[policySlot]string{}}
-	trial.object(d, root, func() (string, error) { return text, nil })
-	if len(trial.bad) > 0 || len(trial.policies) != 1 {
+	scratch := file{name: f.name, among: f.among, seen: map[policySlot]string{}}
+	scratch.object(d, root, func() (string, error) { return text, nil })
+	if len(scratch.bad) > 0 || len(scratch.policies) != 1 {
 		return false
 	}
-	group := trial.policies[0]
+	group := scratch.policies[0]
 	slot := policySlot{group.Key(), group.Shadow}
 	_, duplicate := f.seen[slot]
 	if duplicate || group.Kind != KindAddressGroup || len(f.policies) >= maxPolicies {
@@ -59,7 +59,7 @@ func (f *file) largeGroup(d *document) bool {
 	}
 
 	group.Spec.CIDRs = cidrs
-	f.visited += trial.visited + len(cidrs)
+	f.visited += scratch.visited + len(cidrs)
 	f.seen[slot] = group.Source
 	f.policies = append(f.policies, group)
 	return true

@@ -46,7 +46,7 @@ func TestRandom(t *testing.T) {
 			t.Fatalf("%v\n%s", err, w.inventory)
 		}
 		total.worlds++
-		r := &trial{t: t, d: d, world: w, kernel: k, tally: &total, crowded: worlds%2 == 0}
+		r := &experiment{t: t, d: d, world: w, kernel: k, tally: &total, crowded: worlds%2 == 0}
 		r.rounds(end)
 		if err := k.close(); err != nil {
 			t.Error(err)
@@ -61,8 +61,8 @@ func TestRandom(t *testing.T) {
 
 type tally struct{ worlds, sets, relabelled, grouped, allow, deny, empty int }
 
-// trial is one world with its lab.
-type trial struct {
+// experiment is one world with its lab.
+type experiment struct {
 	t       *testing.T
 	d       dice
 	world   *world
@@ -74,7 +74,7 @@ type trial struct {
 }
 
 // rounds tries sets of policies until the world has had its share, time is up, or something differs.
-func (r *trial) rounds(end time.Time) {
+func (r *experiment) rounds(end time.Time) {
 	r.evaluate()
 	r.describe()
 	for i := range setsPerWorld {
@@ -109,7 +109,7 @@ func (r *trial) rounds(end time.Time) {
 }
 
 // describe gives the daemons the world as it is now.
-func (r *trial) describe() {
+func (r *experiment) describe() {
 	ctx, cancel := context.WithTimeout(r.t.Context(), 2*time.Minute)
 	defer cancel()
 	files := map[string]string{"lab.json": r.world.inventory}
@@ -122,7 +122,7 @@ func (r *trial) describe() {
 }
 
 // evaluate makes the side without a kernel see the world as it is now.
-func (r *trial) evaluate() {
+func (r *experiment) evaluate() {
 	var err error
 	if r.eval, err = newEvaluator(r.world.inventory); err != nil {
 		r.t.Fatal(err)
@@ -130,7 +130,7 @@ func (r *trial) evaluate() {
 }
 
 // round compares both sides under the policies that are active. They must agree within a time limit.
-func (r *trial) round(list []policy.Policy, text string, limit time.Duration) {
+func (r *experiment) round(list []policy.Policy, text string, limit time.Duration) {
 	ctx := r.t.Context()
 	probes, want, err := r.certain(text, r.d.probes(r.world, probesPerSet))
 	if err != nil {
@@ -167,7 +167,7 @@ func (r *trial) round(list []policy.Policy, text string, limit time.Duration) {
 }
 
 // certain leaves out the probes of Service ports without backends, which are not answered even if they are allowed.
-func (r *trial) certain(text string, probes []probe) ([]probe, []verdict, error) {
+func (r *experiment) certain(text string, probes []probe) ([]probe, []verdict, error) {
 	set, err := setOf(text)
 	if err != nil {
 		return nil, nil, err

@@ -21,7 +21,7 @@ const shrinkTime = 2 * time.Minute
 
 // differs reports one difference: as small a set of policies as still shows it, in files that both
 // sides read.
-func (r *trial) differs(list []policy.Policy, text string, p probe, want, got verdict) {
+func (r *experiment) differs(list []policy.Policy, text string, p probe, want, got verdict) {
 	r.t.Errorf("%s: kernel %s, evaluator %s", p, got, want)
 	asFound := r.leave(text, p, want)
 	if err := os.WriteFile(filepath.Join(asFound, "before.yaml"), []byte(r.before), 0o644); err != nil {
@@ -66,7 +66,7 @@ func (r *trial) differs(list []policy.Policy, text string, p probe, want, got ve
 }
 
 // shows says whether the kernel and the evaluator differ about a probe under these policies.
-func (r *trial) shows(list []policy.Policy, p probe) bool {
+func (r *experiment) shows(list []policy.Policy, p probe) bool {
 	text, err := policy.MarshalAll(list)
 	if err != nil {
 		return false
@@ -84,7 +84,7 @@ func (r *trial) shows(list []policy.Policy, p probe) bool {
 }
 
 // leave writes a case as files outside of the test's own folder, which goes with the test.
-func (r *trial) leave(text string, p probe, want verdict) string {
+func (r *experiment) leave(text string, p probe, want verdict) string {
 	dir, err := os.MkdirTemp("", "bulkhead-netpol-")
 	if err != nil {
 		r.t.Fatal(err)
@@ -104,7 +104,7 @@ func (r *trial) leave(text string, p probe, want verdict) string {
 }
 
 // rules writes down what the kernel holds for the ends of a probe, guards included.
-func (r *trial) rules(dir string, p probe) {
+func (r *experiment) rules(dir string, p probe) {
 	for i, end := range []string{p.Client, p.Server} {
 		for _, pod := range r.kernel.lab.Pods {
 			is := func(a netip.Addr) bool { return a.String() == end }

@@ -161,7 +161,7 @@ func TestPrintedCommands(t *testing.T) {
 	s.run(0, `test -z "$(bulkhead policy get -o name)" && bulkhead mode shop/db`, "learn")
 	s.run(4, apply, "Done.")
 
-	// The trial finds a missing call and a wrong one. Neither is decided by --yes, and db does not wait for them.
+	// Mode alert finds a missing call and a wrong one. Neither is decided by --yes, and db does not wait for them.
 	s.expect("web api 81 allow", "api web 80 allow")
 	s.await("bulkhead review", "shop/api TCP/81", "shop/web TCP/80")
 	s.run(4, apply, "run: bulkhead allow shop/web shop/api TCP/81", "or:  bulkhead deny shop/api shop/web TCP/80", "1 of 3 services are enforced")
@@ -207,7 +207,7 @@ func TestTerminal(t *testing.T) {
 	s.expect("web db 80 allow", "web api 80 allow", "db web 80 deny")
 }
 
-// TestEnforcedDenialStays verifies that the trial does not suspend a policy that is already enforced.
+// TestEnforcedDenialStays verifies that trying new policies does not suspend a policy that is already enforced.
 func TestEnforcedDenialStays(t *testing.T) {
 	s := newShop(t, "enforce")
 	s.run(0, `echo '{apiVersion: bulkhead.dev/v1alpha1, kind: GlobalPolicy, metadata: {name: no-81}, spec: {namespaceSelector: {}, podSelector: {}, ingress: [{action: Deny, ports: [{port: 81}]}]}}' | bulkhead policy apply --yes -f -`)

@@ -16,32 +16,32 @@ import (
 )
 
 // try repeats the calls of running pods until they settle. It then starts new pods, which get one attempt.
-func (d *deployment) try(ctx context.Context, trials []*trial) (err error) {
-	running := slices.DeleteFunc(slices.Clone(trials), func(t *trial) bool { return t.needsNewPod() })
+func (d *deployment) try(ctx context.Context, tests []*pathTest) (err error) {
+	running := slices.DeleteFunc(slices.Clone(tests), func(t *pathTest) bool { return t.needsNewPod() })
 	// Each round repeats all calls: a success may be left over from the previous phase.
 	began := time.Now()
 	rounds := 0
-	_ = poll(ctx, startTimeout, func() bool { // a timeout leaves trials unsettled, which the report shows
+	_ = poll(ctx, startTimeout, func() bool { // a timeout leaves path tests unsettled, which the report shows
 		d.explain(ctx, running)
 		err = d.dial(ctx, running)
 		rounds++
 		exhausted := rounds >= settleRounds && time.Since(began) > settleTimeout
-		unsettled := slices.ContainsFunc(running, func(t *trial) bool { return !t.settled() })
+		unsettled := slices.ContainsFunc(running, func(t *pathTest) bool { return !t.settled() })
 		return err != nil || exhausted || !unsettled
 	})
-	for _, t := range trials {
+	for _, t := range tests {
 		if t.needsNewPod() && err == nil {
-			d.explain(ctx, []*trial{t})
+			d.explain(ctx, []*pathTest{t})
 			err = d.dialFromNewPod(ctx, t)
 		}
 	}
 	return cmp.Or(ctx.Err(), err)
 }
 
-// explain asks the daemon for its verdict on each trial. Trials with the same request share one answer.
-func (d *deployment) explain(ctx context.Context, trials []*trial) {
-	known := map[api.ExplainRequest]*trial{}
-	for _, t := range trials {
+// explain asks the daemon for its verdict on each path test. Tests with the same request share one answer.
+func (d *deployment) explain(ctx context.Context, tests []*pathTest) {
+	known := map[api.ExplainRequest]*pathTest{}
+	for _, t := range tests {
 		r := api.ExplainRequest{Client: t.from, Server: t.to, Protocol: t.call.Protocol, Port: t.port}
 		if t.kind == dns || t.kind == byName {
 			r.Protocol = "UDP"
@@ -56,9 +56,9 @@ func (d *deployment) explain(ctx context.Context, trials []*trial) {
 	}
 }
 
-func encodeCalls(trials []*trial) string {
+func encodeCalls(tests []*pathTest) string {
 	var calls []call
-	for _, t := range trials {
+	for _, t := range tests {
 		calls = append(calls, t.call)
 	}
 	text, _ := json.Marshal(calls) // strings and integers cannot fail to encode
@@ -66,9 +66,9 @@ func encodeCalls(trials []*trial) string {
 }
 
 // dial makes the calls of all clients concurrently.
-func (d *deployment) dial(ctx context.Context, trials []*trial) error {
-	byClient := map[string][]*trial{}
-	for _, t := range trials {
+func (d *deployment) dial(ctx context.Context, tests []*pathTest) error {
+	byClient := map[string][]*pathTest{}
+	for _, t := range tests {
 		byClient[t.client] = append(byClient[t.client], t)
 	}
 	errs := make(chan error, len(byClient))
@@ -92,11 +92,11 @@ func (d *deployment) dial(ctx context.Context, trials []*trial) error {
 }
 
 // dialFromNewPod starts a pod whose first action is the call.
-func (d *deployment) dialFromNewPod(ctx context.Context, t *trial) error {
+func (d *deployment) dialFromNewPod(ctx context.Context, t *pathTest) error {
 	d.newPods++
 	name := fmt.Sprint("new-", d.newPods)
 	node := d.nodes[len(d.nodes)-1].name
-	if err := d.create(ctx, "pods", newPod(name, "client", node, d.image, "dial", encodeCalls([]*trial{t})), nil); err != nil {
+	if err := d.create(ctx, "pods", newPod(name, "client", node, d.image, "dial", encodeCalls([]*pathTest{t})), nil); err != nil {
 		return err
 	}
 	pod, err := d.await(ctx, name, func(p *corev1.Pod) bool {

@@ -34,7 +34,7 @@ func (d *deployment) diagnoseDaemons(ctx context.Context) (*Finding, error) {
 }
 
 // diagnose names the cause of an unexpected result, or returns nil.
-func diagnose(t *trial) *Finding {
+func diagnose(t *pathTest) *Finding {
 	switch {
 	case t.settled():
 		return nil
@@ -61,12 +61,12 @@ func diagnose(t *trial) *Finding {
 }
 
 // hasEnd reports whether the client or the server has a protection status.
-func (t *trial) hasEnd(status string) bool {
+func (t *pathTest) hasEnd(status string) bool {
 	return t.explained.Egress.Protection.Status == status || t.explained.Ingress.Protection.Status == status
 }
 
 // blockedControl explains a path that does not work without enforcement.
-func blockedControl(t *trial) *Finding {
+func blockedControl(t *pathTest) *Finding {
 	switch {
 	case t.unknown == nil && !t.explainedAsPassing():
 		return fail("Bulkhead enforces the namespace although its label sets learn mode",
@@ -80,7 +80,7 @@ func blockedControl(t *trial) *Finding {
 }
 
 // otherVerdict explains a verdict of the daemon that the probe's policies would not give.
-func otherVerdict(t *trial) *Finding {
+func otherVerdict(t *pathTest) *Finding {
 	side := t.explained.Ingress
 	if !t.phase.egress || t.explained.Egress.Verdict == "deny" {
 		side = t.explained.Egress
@@ -103,7 +103,7 @@ func otherVerdict(t *trial) *Finding {
 }
 
 // leak explains a denied connection that passed.
-func leak(t *trial) *Finding {
+func leak(t *pathTest) *Finding {
 	switch t.kind {
 	case firstPacket:
 		return fail("a new pod sends before it has rules",
@@ -119,7 +119,7 @@ func leak(t *trial) *Finding {
 }
 
 // drop explains an allowed connection that was blocked.
-func drop(t *trial) *Finding {
+func drop(t *pathTest) *Finding {
 	switch t.kind {
 	case firstPacket:
 		return fail("the first packet of a new pod is dropped",

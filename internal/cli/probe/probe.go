@@ -86,8 +86,8 @@ func Run(ctx context.Context, o Options) (report *Report, err error) {
 	return report, nil
 }
 
-// trial is one path in one phase.
-type trial struct {
+// pathTest is one path in one phase.
+type pathTest struct {
 	*path
 	row       int // the index in Report.Paths
 	phase     phase
@@ -96,13 +96,13 @@ type trial struct {
 	unknown   error // why there is no explanation
 }
 
-func (t *trial) passed() bool { return t.failure == "" }
+func (t *pathTest) passed() bool { return t.failure == "" }
 
-func (t *trial) explainedAsPassing() bool { return t.explained.Verdict != "deny" }
+func (t *pathTest) explainedAsPassing() bool { return t.explained.Verdict != "deny" }
 
 // settled reports whether the packets and the explanation are as expected. In the control phase, only the
 // packets count.
-func (t *trial) settled() bool {
+func (t *pathTest) settled() bool {
 	if t.phase == control {
 		return t.passed()
 	}
@@ -112,7 +112,7 @@ func (t *trial) settled() bool {
 }
 
 // enforced reports whether the daemon has the pods of the explanation in enforce mode.
-func (t *trial) enforced() bool {
+func (t *pathTest) enforced() bool {
 	return t.explained.Ingress.Mode == "enforce" || t.explained.Egress.Mode == "enforce"
 }
 
@@ -133,18 +133,18 @@ func (d *deployment) tryPhases(ctx context.Context, report *Report) error {
 		if err := d.enter(ctx, ph); err != nil {
 			return err
 		}
-		var trials []*trial
+		var tests []*pathTest
 		for i := range paths {
 			// A path that is blocked without enforcement shows nothing about the policies.
 			usable := ph == control || report.Paths[i].Results[control.name].Passed
 			if usable && paths[i].runs(ph) {
-				trials = append(trials, &trial{path: &paths[i], row: i, phase: ph})
+				tests = append(tests, &pathTest{path: &paths[i], row: i, phase: ph})
 			}
 		}
-		if err := d.try(ctx, trials); err != nil {
+		if err := d.try(ctx, tests); err != nil {
 			return err
 		}
-		for _, t := range trials {
+		for _, t := range tests {
 			report.record(t, cause)
 		}
 	}

@@ -87,9 +87,9 @@ func (r Result) cell() string {
 	return strings.ToUpper(r.State) + ": " + text
 }
 
-// record stores the result of a trial. If cause is not nil, it is a problem with the daemons, and replaces the
+// record stores the result of a path test. If cause is not nil, it is a problem with the daemons, and replaces the
 // diagnosis of every failure outside the control phase.
-func (r *Report) record(t *trial, cause *Finding) {
+func (r *Report) record(t *pathTest, cause *Finding) {
 	result := Result{State: stateOK, Passed: t.passed(), Error: t.failure, Explain: t.explained.Verdict}
 	if f := diagnose(t); f != nil {
 		if cause != nil && t.phase != control {

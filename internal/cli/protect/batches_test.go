@@ -87,7 +87,7 @@ func TestOneConfirmationIsOneChange(t *testing.T) {
 
 func TestWhatBlocksHasItsOwnConfirmation(t *testing.T) {
 	s := newShop(t)
-	s.clock.Store(time.Now().Add(-2 * rollout.ShortTrial).Unix())
+	s.clock.Store(time.Now().Add(-2 * rollout.TriedEnough).Unix())
 	s.protect("", "--yes")
 	s.clock.Store(time.Now().Add(-time.Minute).Unix())
 	s.start("shop/web")

@@ -45,7 +45,7 @@ func TestNarrowingNeedsNativePeer(t *testing.T) {
 	s.expect(false, strangerCall)
 }
 
-func TestOtherAnswerEndsTrial(t *testing.T) {
+func TestOtherAnswerDiscardsShadows(t *testing.T) {
 	for choice, then := range map[string]string{"keep": noExcess, "remove": "try narrower policies"} {
 		t.Run(choice, func(t *testing.T) {
 			s := newShop(t)
@@ -62,7 +62,7 @@ func TestOtherAnswerEndsTrial(t *testing.T) {
 }
 
 // The policy that records the answer is not among those that are tried.
-func TestAnswerDuringTrial(t *testing.T) {
+func TestAnswerWhileShadowsAreTried(t *testing.T) {
 	start := func(t *testing.T, answers string) *scene {
 		s := newShop(t)
 		s.apply("enforce", nativePolicy("no-egress", selectsDB+", policyTypes: [Egress]"))

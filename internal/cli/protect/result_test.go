@@ -183,7 +183,7 @@ func (b backend) Records(ctx context.Context, q api.RecordQuery) (out api.Record
 	return out, err
 }
 
-func TestTrialIsTheObservedTime(t *testing.T) {
+func TestTriedIsTheObservedTime(t *testing.T) {
 	const day, nightly = 24 * time.Hour, "nightly job"
 	for name, tt := range map[string]struct {
 		observed, down time.Duration

@@ -76,7 +76,7 @@ func TestStepPrintsItsGains(t *testing.T) {
 	s.expect(true, nextVisitor)
 }
 
-func TestAnswerWaitsForTrial(t *testing.T) {
+func TestAnswerWaitsForShadows(t *testing.T) {
 	s := newShop(t)
 	s.apply("enforce", networkPolicy("same-namespace", "podSelector: {}, ingress: [{from: [{podSelector: {}}]}]")+chartPolicy)
 	s.protect("", narrowDB, "try narrower policies")
@@ -86,7 +86,7 @@ func TestAnswerWaitsForTrial(t *testing.T) {
 	s.protect("", narrowShared, "no such policy has a wide rule", finished)
 }
 
-func TestIndependentTrials(t *testing.T) {
+func TestIndependentShadows(t *testing.T) {
 	s := newShop(t, webCall)
 	s.apply("enforce", chartPolicy+networkPolicy("api", "podSelector: {matchLabels: {app: api}}, ingress: [{}]"))
 	s.protect("", "--yes")

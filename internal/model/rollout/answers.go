@@ -154,7 +154,7 @@ func (r *Run) accountForAnswers() {
 		}
 		hasStep := slices.ContainsFunc(r.Report.Steps, func(s *Step) bool { return intersect(s.Services, services) })
 		isBlocked := slices.ContainsFunc(r.Report.Services, func(s *Service) bool { return slices.Contains(services, s.Name) && len(s.Waits()) > 0 })
-		isTried := slices.ContainsFunc(r.trials, func(t *narrowTrial) bool { return slices.Contains(t.settles, id) })
+		isTried := slices.ContainsFunc(r.narrowings, func(t *narrowShadows) bool { return slices.Contains(t.settles, id) })
 
 		switch {
 		case r.IsForLookups(id), isAboutEnded(id):

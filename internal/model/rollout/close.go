@@ -238,7 +238,7 @@ func (r *Run) brokenByClosing(c api.Consequence) error {
 		}
 
 		name := r.Facts.Words.Name(service)
-		isTried := slices.ContainsFunc(r.trials, func(t *narrowTrial) bool { return slices.Contains(t.services, service) })
+		isTried := slices.ContainsFunc(r.narrowings, func(t *narrowShadows) bool { return slices.Contains(t.services, service) })
 		if isTried || r.isNarrowed(service) { // the user has given that answer already
 			return fmt.Errorf("%w; the narrower policies of %s must be active first; to continue: %s", err, name, r.Again(r.Command()))
 		}

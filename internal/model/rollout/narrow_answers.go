@@ -14,7 +14,7 @@ import (
 // or the removal of an answer's rule by hand.
 
 // differsFrom reports whether the shadows were generated with another choice for one of some answers.
-func (t *narrowTrial) differsFrom(answers proposal.Answers) bool {
+func (t *narrowShadows) differsFrom(answers proposal.Answers) bool {
 	for _, shadow := range t.shadows {
 		for id, choice := range proposal.Recorded(shadow.parsed) {
 			if !isAboutExcess(id) && answers[id] != "" && answers[id] != choice {

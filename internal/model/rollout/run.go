@@ -61,12 +61,12 @@ type Run struct {
 
 	Written proposal.Answers // the answers recorded in the files of the output directory
 
-	proposals map[proposalKey]api.Proposal
-	exposure  api.Exposure
-	exposures map[string]*api.ServiceExposure // by service
-	wide      []*excessQuestion               // the answered questions about excess that can have a step
-	undecided []*excessQuestion               // the open ones
-	trials    []*narrowTrial
+	proposals  map[proposalKey]api.Proposal
+	exposure   api.Exposure
+	exposures  map[string]*api.ServiceExposure // by service
+	wide       []*excessQuestion               // the answered questions about excess that can have a step
+	undecided  []*excessQuestion               // the open ones
+	narrowings []*narrowShadows
 
 	given         proposal.Answers    // the answers before any call of [Run.SetAnswers]
 	riskSentences map[string]Sentence // by their text
@@ -102,7 +102,7 @@ func (r *Run) Plan(ctx context.Context) error {
 		r.Report.Add(plan)
 	}
 	for _, step := range r.Report.Steps {
-		step.Tried = r.measureTrial(ctx, step)
+		step.Tried = r.measureTried(ctx, step)
 	}
 	r.withdrawRefusedDenials(ctx)
 	r.noteSideEffects(ctx)

@@ -10,8 +10,8 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
 )
 
-// ShortTrial is the time below which a policy has not been tried long enough to see a nightly job.
-const ShortTrial = 24 * time.Hour
+// TriedEnough is the time below which a policy has not been tried long enough to see a nightly job.
+const TriedEnough = 24 * time.Hour
 
 // Tried is how long the policies of a step have only raised alerts, for the service that was observed least.
 type Tried struct {
@@ -23,7 +23,7 @@ type Tried struct {
 	NotRun []string `json:"notRun,omitempty"` // the jobs and stopped services that were not seen to run with these policies
 }
 
-// Least combines two trials, either of which may be nil.
+// Least combines two measurements, either of which may be nil.
 func (t *Tried) Least(other *Tried) *Tried {
 	switch {
 	case t == nil:
@@ -40,8 +40,8 @@ func (t *Tried) Least(other *Tried) *Tried {
 	}
 }
 
-// measureTrial returns how long the policies that a step enforces were observed, or nil if it enforces none that was tried.
-func (r *Run) measureTrial(ctx context.Context, step *Step) *Tried {
+// measureTried returns how long the policies that a step enforces were observed, or nil if it enforces none that was tried.
+func (r *Run) measureTried(ctx context.Context, step *Step) *Tried {
 	since := r.Facts.triedSince(step)
 	if len(since) == 0 || r.Facts.Team {
 		return nil
@@ -64,7 +64,7 @@ func (r *Run) measureTrial(ctx context.Context, step *Step) *Tried {
 			o = past.Observation{Observed: time.Since(since[service])}
 		}
 		t.ObservedSeconds, t.MissedSeconds = int64(o.Observed.Seconds()), int64(o.Missed.Seconds())
-		t.Short = o.Observed < ShortTrial
+		t.Short = o.Observed < TriedEnough
 		least = least.Least(&t)
 	}
 	return least

@@ -9,7 +9,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// holdUntried keeps a run from enforcing a service whose trial it only begins. That is a service whose narrower policies it
+// holdUntried keeps a run from enforcing a service whose policies it only begins to try. That is a service whose narrower policies it
 // tries and, if it tries any policy, one that is in mode alert by chance. Such a run is never the last, so this costs no
 // further one. plan has the steps that precede enforcement.
 func (r *Run) holdUntried(ctx context.Context, plan *Plan) error {
@@ -53,7 +53,7 @@ func (r *Run) servicesToNarrow(ctx context.Context) ([]string, error) {
 	return plan.Steps[0].Services, err
 }
 
-// alertsByChance reports whether nobody has begun a trial of a service that is in mode alert: it has inherited that mode,
+// alertsByChance reports whether nobody has begun to try a service that is in mode alert: it has inherited that mode,
 // and has only NetworkPolicies, which its cluster may have ignored so far.
 func (f *Facts) alertsByChance(service string) bool {
 	ownSources := []string{api.ModeFromService, api.ModeFromAnnotation, api.ModeFromPolicy}

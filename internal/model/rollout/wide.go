@@ -84,12 +84,12 @@ func (r *Run) waitingJobs(p *ActivePolicy) (out []string) {
 }
 
 // decideWide raises the questions about excess, and returns them. While narrower policies are tried for a service, its
-// questions wait, and an answer that contradicts the trial ends it.
+// questions wait, and an answer that contradicts the shadows deletes them.
 func (r *Run) decideWide(ctx context.Context, plan *Plan) (questions []api.Question, err error) {
-	r.trials = r.narrowTrials()
+	r.narrowings = r.findNarrowShadows()
 	for _, w := range r.findWide(plan) {
 		questions = append(questions, w.Question)
-		if r.waitsForTrial(plan, w) {
+		if r.waitsForShadows(plan, w) {
 			continue
 		}
 		w.Answer = r.allAnswers()[w.ID]
@@ -124,11 +124,11 @@ func (r *Run) decideWide(ctx context.Context, plan *Plan) (questions []api.Quest
 	return questions, nil
 }
 
-// waitsForTrial reports whether narrower policies are being tried for a service of a question, and relates its answer to
-// that trial.
-func (r *Run) waitsForTrial(plan *Plan, w *excessQuestion) (waits bool) {
+// waitsForShadows reports whether narrower policies are being tried for a service of a question, and relates its answer to
+// those shadows.
+func (r *Run) waitsForShadows(plan *Plan, w *excessQuestion) (waits bool) {
 	answer := r.Opts.Answers[w.ID]
-	for _, t := range r.trials {
+	for _, t := range r.narrowings {
 		if !intersect(t.services, w.services) {
 			continue
 		}
@@ -166,7 +166,7 @@ func (r *Run) planWide(ctx context.Context) (plan Plan, err error) {
 		r.Report.WideQuestions = append(r.Report.WideQuestions, r.describeWide(ctx, w, busy, stranded))
 	}
 
-	for _, t := range r.trials {
+	for _, t := range r.narrowings {
 		narrowed, err := r.planNarrowed(ctx, t, busy)
 		if err != nil {
 			return plan, err

@@ -37,12 +37,12 @@ const (
 )
 
 func (r *Run) wideChoices() []api.Choice {
-	trial := "only raise alerts at first"
+	atFirst := "only raise alerts at first"
 	if r.Opts.Out != "" {
-		trial = "are in force as soon as the files are applied"
+		atFirst = "are in force as soon as the files are applied"
 	}
 	return []api.Choice{
-		{Name: narrowChoice, Effect: "allow only the calls that were seen; the new rules " + trial},
+		{Name: narrowChoice, Effect: "allow only the calls that were seen; the new rules " + atFirst},
 		{Name: exposure.Keep, Effect: "change nothing, and do not ask again"},
 	}
 }

@@ -49,9 +49,9 @@ func (w *Writer) allowSides(c Call, sides []*side) error {
 func (w *Writer) withRemedy(c Call, blocked error) error {
 	permanent := c
 	permanent.Explicit, permanent.Until = true, time.Time{}
-	trial := w.Fork()
+	fork := w.Fork()
 
-	switch err := trial.each([]Call{permanent}, trial.allowSides); {
+	switch err := fork.each([]Call{permanent}, fork.allowSides); {
 	case errors.Is(err, errBlocked):
 		return fmt.Errorf("%w, which denies more than this call or is defined elsewhere; edit that policy", err)
 	case err != nil:

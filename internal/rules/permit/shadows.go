@@ -16,7 +16,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// The annotations of a shadow that tries an edit. They are all that a later run knows about the trial.
+// The annotations of a shadow that tries an edit. They are all that a later run knows about that edit.
 const (
 	narrowsAnnotation = "bulkhead.dev/narrows"    // the version of the active policy that the shadow was made from
 	removesAnnotation = "bulkhead.dev/removes"    // the active policy is to be deleted

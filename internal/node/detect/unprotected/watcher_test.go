@@ -350,8 +350,8 @@ func TestChangedLabelIsNamed(t *testing.T) {
 	r.expect("the labels no longer match Policy shop/db (app=db)", "restore the labels")
 
 	// protect tries a new policy in mode alert, which restores nothing yet.
-	trial := api.ModeLabel{Namespace: "shop", Service: "db", Mode: "alert"}
-	r.journal = []history.Entry{{Time: r.now, Modes: []api.ModeEdit{{ModeLabel: trial}}}}
+	toAlert := api.ModeLabel{Namespace: "shop", Service: "db", Mode: "alert"}
+	r.journal = []history.Entry{{Time: r.now, Modes: []api.ModeEdit{{ModeLabel: toAlert}}}}
 	r.label("shop", map[string]string{"": "enforce", "db": "alert"})
 	r.object("shop/redis", "podSelector: {matchLabels: {app: redis}}, policyTypes: [Ingress]")
 	r.expect("shop/db lost mode enforce (now alert)")
@@ -359,12 +359,12 @@ func TestChangedLabelIsNamed(t *testing.T) {
 	r.expect()
 
 	// The earlier loss does not outlast its repair.
-	r.journal = []history.Entry{{Time: r.now, Modes: []api.ModeEdit{{ModeLabel: trial}}}}
+	r.journal = []history.Entry{{Time: r.now, Modes: []api.ModeEdit{{ModeLabel: toAlert}}}}
 	r.label("shop", map[string]string{"": "enforce", "db": "alert"})
 	r.expect()
 }
 
-func TestTrialOfNewPolicyEndsNoLoss(t *testing.T) {
+func TestTryingNewPolicyEndsNoLoss(t *testing.T) {
 	r := newRig(t)
 	r.run("shop/db")
 	closed := strings.Replace(shopPolicy, ", annotations: {bulkhead.dev/workload-mode: enforce}", "", 1)

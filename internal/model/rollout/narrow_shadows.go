@@ -17,9 +17,9 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// narrowTrial is the shadows that try narrower policies for some services. They depend on each other, so they are promoted
+// narrowShadows is the shadows that try narrower policies for some services. They depend on each other, so they are promoted
 // together.
-type narrowTrial struct {
+type narrowShadows struct {
 	shadows  []ActivePolicy
 	services []string
 
@@ -35,27 +35,27 @@ func (p ActivePolicy) tries() permit.Tried {
 	return permit.TriedBy(p.parsed)
 }
 
-// narrowTrials returns the trials that concern the services of the run.
-func (r *Run) narrowTrials() (out []*narrowTrial) {
-	byGroup := map[string]*narrowTrial{}
+// findNarrowShadows returns the groups of shadows that concern the services of the run.
+func (r *Run) findNarrowShadows() (out []*narrowShadows) {
+	byGroup := map[string]*narrowShadows{}
 	for _, p := range r.Facts.Policies {
 		group := p.tries().Group
 		if group == "" {
 			continue
 		}
 		if byGroup[group] == nil {
-			byGroup[group] = &narrowTrial{}
+			byGroup[group] = &narrowShadows{}
 			out = append(out, byGroup[group])
 		}
 		byGroup[group].shadows = append(byGroup[group].shadows, p)
 		byGroup[group].services = ordered.Union(byGroup[group].services, p.Selects)
 	}
-	return slices.DeleteFunc(out, func(t *narrowTrial) bool { return !slices.ContainsFunc(t.services, r.Opts.Selects) })
+	return slices.DeleteFunc(out, func(t *narrowShadows) bool { return !slices.ContainsFunc(t.services, r.Opts.Selects) })
 }
 
-// choiceFor returns the choice for a question that a trial tries, or "". A policy also has a shadow if it only receives
+// choiceFor returns the choice for a question that the shadows try, or "". A policy also has a shadow if it only receives
 // the replacements for the rules of another.
-func (t *narrowTrial) choiceFor(w *excessQuestion) string {
+func (t *narrowShadows) choiceFor(w *excessQuestion) string {
 	for _, shadow := range t.shadows {
 		for _, x := range w.policies {
 			switch {
@@ -73,8 +73,8 @@ func (t *narrowTrial) choiceFor(w *excessQuestion) string {
 	return ""
 }
 
-// planNarrowed returns the step that makes the narrower policies of a trial active, or that deletes its shadows.
-func (r *Run) planNarrowed(ctx context.Context, t *narrowTrial, busy map[string]bool) (plan Plan, err error) {
+// planNarrowed returns the step that makes the narrower policies active, or that deletes their shadows.
+func (r *Run) planNarrowed(ctx context.Context, t *narrowShadows, busy map[string]bool) (plan Plan, err error) {
 	step := &Step{State: Planned, Services: t.services, settles: t.settles}
 	for _, shadow := range t.shadows {
 		step.Shadows = append(step.Shadows, shadow.storedName())
@@ -145,8 +145,8 @@ func (r *Run) planNarrowed(ctx context.Context, t *narrowTrial, busy map[string]
 }
 
 // admitsRefusedClient reports whether a shadow has a rule for an unidentified client that an answer denies. A script can
-// begin a trial without that answer, so the shadow need not record another one.
-func (r *Run) admitsRefusedClient(ctx context.Context, t *narrowTrial) bool {
+// begin to try them without that answer, so the shadow need not record another one.
+func (r *Run) admitsRefusedClient(ctx context.Context, t *narrowShadows) bool {
 	for _, shadow := range t.shadows {
 		allowed := reasons.Allowed(shadow.parsed)
 		for _, service := range shadow.Selects {
@@ -161,8 +161,8 @@ func (r *Run) admitsRefusedClient(ctx context.Context, t *narrowTrial) bool {
 	return false
 }
 
-// adoption returns the intent that promotes the shadows of a trial. If its result no longer applies, changed says where.
-func (f *Facts) adoption(t *narrowTrial) (intent api.Rework, changed string) {
+// adoption returns the intent that promotes the shadows. If its result no longer applies, changed says where.
+func (f *Facts) adoption(t *narrowShadows) (intent api.Rework, changed string) {
 	for _, shadow := range t.shadows {
 		active, tried := cmp.Or(f.active(shadow.Key()), &ActivePolicy{}), shadow.tries()
 		switch {
