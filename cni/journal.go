@@ -26,7 +26,7 @@ const (
 	pendingSuffix  = ".json"
 )
 
-// Journal records the attachments that started while the daemon was unavailable (failurePolicy open), one file each.
+// Journal is a CNI journal: the attachments that started while the daemon was unavailable (failurePolicy open), one file each.
 // The daemon adopts them, raises an alert and removes the file. The directory is on the socket's file system, so a
 // reboot removes it together with the namespaces.
 type Journal struct{ Dir string }

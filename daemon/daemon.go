@@ -152,7 +152,7 @@ func (d *Daemon) takeOver(ctx context.Context, watchdog *watchdog) error {
 	n.Observer.RenameServices()
 	n.Observer.LockBaselines()
 	n.Dataplane.Start(ctx)
-	n.Attach.AdoptJournals(ctx)
+	n.Attach.AdoptCNIJournals(ctx)
 	n.Dataplane.TakeOverNode()
 	if err := ctx.Err(); err != nil {
 		return err

@@ -85,9 +85,9 @@ func TestDeclaredDependencies(t *testing.T) {
 	n.must(admin.isDenied(cart.v4, 8080))
 }
 
-// TestJournalLearnsOpenConnections: a pool that was opened while the daemon was down is learned with its traffic,
+// TestCNIJournalLearnsOpenConnections: a pool that was opened while the daemon was down is learned with its traffic,
 // but the adoption does not count as a start.
-func TestJournalLearnsOpenConnections(t *testing.T) {
+func TestCNIJournalLearnsOpenConnections(t *testing.T) {
 	t.Parallel()
 	n := newNode(t)
 	web, cart := n.pod("web-1"), n.pod("cart-1")
@@ -148,9 +148,9 @@ func TestUnsettledPort(t *testing.T) {
 	}
 }
 
-// TestJournalLearnsMasqueradedClient checks that a connection which the node masqueraded before its server had rules is
+// TestCNIJournalLearnsMasqueradedClient checks that a connection which the node masqueraded before its server had rules is
 // learned from its real client.
-func TestJournalLearnsMasqueradedClient(t *testing.T) {
+func TestCNIJournalLearnsMasqueradedClient(t *testing.T) {
 	t.Parallel()
 	n := newNode(t)
 	web := n.pod("web-1")

@@ -1,5 +1,5 @@
 // Package attach finds the containers of this node and adds them to the dataplane: from CNI calls, from NRI, from
-// Docker events, from the journal of the plugin, and by listing running containers.
+// Docker events, from the CNI journal, and by listing running containers.
 package attach
 
 import (
@@ -110,10 +110,10 @@ func (h *Handler) Connect(hooks Hooks) { h.hooks = hooks }
 
 // Run adopts containers that started without a successful CNI call until ctx ends.
 func (h *Handler) Run(ctx context.Context) error {
-	journal := func(ctx context.Context) error {
-		return routine.Every(ctx, journalEvery, func() { h.AdoptJournals(ctx) })
+	cniJournal := func(ctx context.Context) error {
+		return routine.Every(ctx, cniJournalEvery, func() { h.AdoptCNIJournals(ctx) })
 	}
-	return routine.Group(ctx, journal, h.followNRI, h.nri.after(h.chain.Run), h.nri.after(h.routineUnprotected),
+	return routine.Group(ctx, cniJournal, h.followNRI, h.nri.after(h.chain.Run), h.nri.after(h.routineUnprotected),
 		h.followDocker, h.routineDocker, h.routineRefused, h.followNomad, h.restorePodmanPorts, h.routineImages)
 }
 

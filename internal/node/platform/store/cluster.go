@@ -14,15 +14,15 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/gossip"
 )
 
-// The gossip state is stored as a snapshot and a journal of the increments since.
+// The gossip state is stored as a snapshot and a gossip journal of the increments since.
 var (
 	bucketCluster = []byte("cluster")
 	// keySnapshot has the SHA-256 of the gossip snapshot, followed by the snapshot.
 	keySnapshot = []byte("snapshot")
-	// bucketJournal maps the SHA-256 of the snapshot and a big-endian sequence number to the SHA-256 of an
-	// increment, followed by the increment. Earlier releases replace the snapshot and leave the journal; its keys
+	// bucketGossipJournal maps the SHA-256 of the snapshot and a big-endian sequence number to the SHA-256 of an
+	// increment, followed by the increment. Earlier releases replace the snapshot and leave the gossip journal; its keys
 	// then no longer match.
-	bucketJournal = []byte("cluster journal")
+	bucketGossipJournal = []byte("cluster journal")
 )
 
 var errDamaged = errors.New("is damaged")
@@ -57,7 +57,7 @@ func (s *Store) PutSnapshot(data []byte, covered []gossip.Record) error {
 		if err != nil {
 			return err
 		}
-		if err := tx.DeleteBucket(bucketJournal); err != nil && !errors.Is(err, bolterrors.ErrBucketNotFound) {
+		if err := tx.DeleteBucket(bucketGossipJournal); err != nil && !errors.Is(err, bolterrors.ErrBucketNotFound) {
 			return err
 		}
 		return errors.Join(acknowledge(tx, covered), b.Put(keySnapshot, raw))
@@ -81,7 +81,7 @@ func AppendIncrement(s *Store, increment []byte, covered []gossip.Record) error 
 		if len(snapshot) < sha256.Size {
 			return errors.New("increment without a snapshot")
 		}
-		b, err := tx.CreateBucketIfNotExists(bucketJournal)
+		b, err := tx.CreateBucketIfNotExists(bucketGossipJournal)
 		if err != nil {
 			return err
 		}
@@ -102,15 +102,15 @@ func (s *Store) Snapshot() ([]byte, error) {
 	err := s.db.View(func(tx *bbolt.Tx) (err error) {
 		defer release(tx)
 		raw := storedSnapshot(tx)
-		journal := tx.Bucket(bucketJournal)
+		increments := tx.Bucket(bucketGossipJournal)
 		if raw == nil {
 			return nil
 		}
 		snapshot, err = verified(raw)
-		if err != nil || journal == nil {
+		if err != nil || increments == nil {
 			return err
 		}
-		return scan(journal, func(key, value []byte) error {
+		return scan(increments, func(key, value []byte) error {
 			if !bytes.HasPrefix(key, raw[:sha256.Size]) { // an increment of an earlier snapshot
 				return nil
 			}

@@ -19,7 +19,7 @@ func newGossipState() *gossip.State {
 		Broadcast: func(string, []byte, []byte) {}})
 }
 
-func TestClusterJournal(t *testing.T) {
+func TestGossipJournal(t *testing.T) {
 	check := func(err error) {
 		t.Helper()
 		if err != nil {
@@ -51,8 +51,8 @@ func TestClusterJournal(t *testing.T) {
 	}
 
 	check(s.db.Update(func(tx *bbolt.Tx) error {
-		key, value := tx.Bucket(bucketJournal).Cursor().First()
-		return tx.Bucket(bucketJournal).Put(key, append(slices.Clone(value), 0))
+		key, value := tx.Bucket(bucketGossipJournal).Cursor().First()
+		return tx.Bucket(bucketGossipJournal).Put(key, append(slices.Clone(value), 0))
 	}))
 	if _, err := s.Snapshot(); !errors.Is(err, errDamaged) {
 		t.Errorf("damaged increment: %v", err)

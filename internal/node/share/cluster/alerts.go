@@ -68,7 +68,7 @@ func (c *Member) shareAlerts(former map[string]bool) {
 	}
 	_, err := c.State.Write(gossip.Endpoints, list...)
 	c.health.WarnIf("cluster alerts", err != nil, "cannot share this node's alerts with other nodes: %v", err)
-	c.journal.markDirty()
+	c.gossipJournal.markDirty()
 }
 
 // receiveAlert passes an alert of another node to the dispatcher.

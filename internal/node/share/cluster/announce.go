@@ -73,6 +73,6 @@ func (c *Member) publish(ids ...string) {
 	written, err := c.State.Write(gossip.Endpoints, append(entries, c.hostEntries()...)...)
 	c.health.WarnIf("cluster endpoints", err != nil, "cannot share this node's workloads with other nodes: %v", err)
 	if written {
-		c.journal.markDirty()
+		c.gossipJournal.markDirty()
 	}
 }

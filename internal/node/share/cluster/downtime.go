@@ -7,7 +7,7 @@ import (
 // PublishEarlier publishes a write that was made while the daemon was down. Call it before CatchUp, which applies it.
 func (c *Member) PublishEarlier(rec gossip.Record) error {
 	err := c.State.Put(rec)
-	c.journal.write(c.State, true)
+	c.gossipJournal.write(c.State, true)
 	c.push([]gossip.Record{rec})
 	return err
 }

@@ -55,7 +55,7 @@ func (c *Member) publishEdges() {
 			c.log.Warn("edges archived instead of published", "err", err)
 			overflow = append(overflow, s.all.Decode(entries)...)
 		}
-		c.journal.markDirty()
+		c.gossipJournal.markDirty()
 	}
 	if archived := c.observer.Merge(overflow); archived {
 		s.overflowed.Store(true)

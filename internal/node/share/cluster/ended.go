@@ -84,7 +84,7 @@ func (c *Member) replaceEntries(prefix string, wanted map[string][]byte) (int, e
 		return 0, nil
 	}
 	_, err := c.State.Write(gossip.Endpoints, list...)
-	c.journal.markDirty()
+	c.gossipJournal.markDirty()
 	return len(list), err
 }
 

@@ -37,7 +37,7 @@ func (c *Member) Stop() {
 	} else if c.life.Err() == nil {
 		c.offerLedger()
 	}
-	c.journal.write(c.State, true) // earlier releases do not read the journal
+	c.gossipJournal.write(c.State, true) // earlier releases do not read the gossip journal
 	c.cancel()
 	c.tasks.Wait()
 	if err := c.disconnect(); err != nil {

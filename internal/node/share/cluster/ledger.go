@@ -59,7 +59,7 @@ func (c *Member) routineNews(ctx context.Context) error {
 func (c *Member) writeNews(slot int, batch []byte) {
 	_, err := c.State.Write(gossip.Edges, gossip.Entry{Key: updatesKey + strconv.Itoa(slot), Value: batch})
 	c.health.WarnIf("cluster ledger", err != nil, "this node's evidence and alerts reach other nodes late: %v", err)
-	c.journal.markDirty()
+	c.gossipJournal.markDirty()
 }
 
 // receiveUpdates merges a changed entry of a node's edges if it is a batch of updates.

@@ -34,24 +34,24 @@ type Member struct {
 	*gossip.Cluster
 	reporter
 
-	cfg        *config.Config
-	settings   config.Cluster
-	store      *store.Store
-	index      *identity.Index
-	audit      *auditing.Log
-	desired    *desired.State
-	setup      *netsetup.Baseline
-	dataplane  *dataplane.Manager
-	observer   *observe.Observer
-	kubernetes *kubesync.API
-	inventory  *kubesync.Inventory
-	hub        *fanout.Hub
-	reports    fanout.Recent[observe.Report]
-	ledger     *ledger.Ledger
-	setups     *ledger.Table[retainedSetup]
-	calls      calls
-	journal    *journal
-	adjust     func(*gossip.Config) // nil except in simulations
+	cfg           *config.Config
+	settings      config.Cluster
+	store         *store.Store
+	index         *identity.Index
+	audit         *auditing.Log
+	desired       *desired.State
+	setup         *netsetup.Baseline
+	dataplane     *dataplane.Manager
+	observer      *observe.Observer
+	kubernetes    *kubesync.API
+	inventory     *kubesync.Inventory
+	hub           *fanout.Hub
+	reports       fanout.Recent[observe.Report]
+	ledger        *ledger.Ledger
+	setups        *ledger.Table[retainedSetup]
+	calls         calls
+	gossipJournal *gossipJournal
+	adjust        func(*gossip.Config) // nil except in simulations
 
 	// Workloads and nodes.
 	announced  atomic.Bool // this node's own endpoints are published
@@ -94,34 +94,34 @@ func New(e env.Env, alerts *alerting.Pipeline, desired *desired.State, setup *ne
 		return nil
 	}
 	r := reporter{node: e.Config.Node, now: e.Now, log: e.Log, health: e.Health, alerts: alerts}
-	j := &journal{reporter: r, store: e.Store, dirty: make(chan struct{}, 1)}
+	j := &gossipJournal{reporter: r, store: e.Store, dirty: make(chan struct{}, 1)}
 	c := &Member{
-		reporter:     r,
-		cfg:          e.Config,
-		settings:     *e.Config.Cluster,
-		store:        e.Store,
-		index:        e.Index,
-		audit:        e.Audit,
-		hub:          e.Hub,
-		ledger:       e.Ledger,
-		setups:       ledger.Register(e.Ledger, "setup", setupRules),
-		desired:      desired,
-		setup:        setup,
-		dataplane:    dp,
-		observer:     observer,
-		kubernetes:   kubernetes,
-		inventory:    inventory,
-		journal:      j,
-		claims:       newClaims(r, e.Config.Cluster.NodePodBlocks),
-		absences:     newAbsences(),
-		starts:       starts{byWorkload: map[string]*start{}},
-		doubts:       doubts{byNode: map[string]*doubt{}},
-		queue:        newKeyQueue(),
-		refusals:     newRefusals(r),
-		rollout:      newRollout(),
-		modesChanged: make(chan struct{}, 1),
-		edges:        newSharedEdges(r, observer),
-		ready:        make(chan struct{}),
+		reporter:      r,
+		cfg:           e.Config,
+		settings:      *e.Config.Cluster,
+		store:         e.Store,
+		index:         e.Index,
+		audit:         e.Audit,
+		hub:           e.Hub,
+		ledger:        e.Ledger,
+		setups:        ledger.Register(e.Ledger, "setup", setupRules),
+		desired:       desired,
+		setup:         setup,
+		dataplane:     dp,
+		observer:      observer,
+		kubernetes:    kubernetes,
+		inventory:     inventory,
+		gossipJournal: j,
+		claims:        newClaims(r, e.Config.Cluster.NodePodBlocks),
+		absences:      newAbsences(),
+		starts:        starts{byWorkload: map[string]*start{}},
+		doubts:        doubts{byNode: map[string]*doubt{}},
+		queue:         newKeyQueue(),
+		refusals:      newRefusals(r),
+		rollout:       newRollout(),
+		modesChanged:  make(chan struct{}, 1),
+		edges:         newSharedEdges(r, observer),
+		ready:         make(chan struct{}),
 	}
 	c.registerCalls()
 	return c
@@ -169,7 +169,7 @@ func (c *Member) applyChanges() {
 	if len(changes) == 0 {
 		return
 	}
-	c.journal.markDirty()
+	c.gossipJournal.markDirty()
 	var endpoints []gossip.Change
 	var keys []gossip.ID
 	for _, x := range changes {
@@ -197,7 +197,7 @@ func (c *Member) Run(ctx context.Context) error {
 	if c == nil {
 		return nil
 	}
-	routineJournal := func(ctx context.Context) error { return c.journal.run(ctx, c.State) }
+	routineGossipJournal := func(ctx context.Context) error { return c.gossipJournal.run(ctx, c.State) }
 	return routine.Group(ctx, c.routineCluster, c.routineReplicatedKeys, c.routineSwitch, c.routineEdges, c.routineArchiveSync,
-		c.routineReplaced, c.routineEnded, c.routineSetup, c.routineSharedAlerts, c.routineNews, routineJournal)
+		c.routineReplaced, c.routineEnded, c.routineSetup, c.routineSharedAlerts, c.routineNews, routineGossipJournal)
 }

@@ -156,7 +156,7 @@ func (c *Member) publishMachine() {
 	}
 	_, err := c.State.Write(gossip.Endpoints, gossip.Entry{Key: machineKey, Value: []byte(machine)})
 	c.health.WarnIf("cluster machine", err != nil, "cannot share this node's machine ID with other nodes: %v", err)
-	c.journal.markDirty()
+	c.gossipJournal.markDirty()
 }
 
 // isReplaced reports whether Kubernetes shows that the pinned key of a node may have ended with its machine.

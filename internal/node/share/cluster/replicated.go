@@ -37,7 +37,7 @@ func (c *Member) Publish(list []gossip.Record) {
 	}
 	err := c.State.Put(list...)
 	c.health.WarnIf("cluster registers", err != nil, "cannot send a local change to other nodes: %v", err)
-	c.journal.markDirty()
+	c.gossipJournal.markDirty()
 	c.queue.add(c.refusals.waiting(list)...)
 	for _, rec := range list {
 		c.refusals.note(rec, nil) // this node can always apply its own writes

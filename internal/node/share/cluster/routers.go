@@ -39,7 +39,7 @@ func (c *Member) publishRouters() {
 		return
 	}
 	if written {
-		c.journal.markDirty()
+		c.gossipJournal.markDirty()
 	}
 
 	c.routers.nodeAddrs = nodeAddrs

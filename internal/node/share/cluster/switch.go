@@ -71,7 +71,7 @@ func (c *Member) writeMasks() {
 	if err := c.State.Put(list...); err != nil {
 		c.log.Warn("nodes of earlier releases may not follow the emergency switch", "err", err)
 	}
-	c.journal.markDirty()
+	c.gossipJournal.markDirty()
 	c.push(list)
 	for _, rec := range list {
 		c.queue.add(rec.ID())

@@ -11,21 +11,21 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/files/downtime"
 )
 
-// journalEvery is the interval at which the journal of the plugin is read.
-const journalEvery = 30 * time.Second
+// cniJournalEvery is the interval at which the CNI journal is read.
+const cniJournalEvery = 30 * time.Second
 
-// AdoptJournals adopts containers that the plugin started without the daemon. It raises an alert for each whose rules
+// AdoptCNIJournals adopts containers that the plugin started without the daemon. It raises an alert for each whose rules
 // could have blocked something.
-func (h *Handler) AdoptJournals(ctx context.Context) {
-	for _, journal := range cni.Journals(h.cfg.Socket) {
-		h.adoptJournal(ctx, journal)
+func (h *Handler) AdoptCNIJournals(ctx context.Context) {
+	for _, cniJournal := range cni.Journals(h.cfg.Socket) {
+		h.adoptCNIJournal(ctx, cniJournal)
 	}
 }
 
-func (h *Handler) adoptJournal(ctx context.Context, journal cni.Journal) {
-	list, err := journal.List()
+func (h *Handler) adoptCNIJournal(ctx context.Context, cniJournal cni.Journal) {
+	list, err := cniJournal.List()
 	if err != nil {
-		h.log.Error("journal of the CNI plugin not read", "dir", journal.Dir, "err", err)
+		h.log.Error("journal of the CNI plugin not read", "dir", cniJournal.Dir, "err", err)
 	}
 	for _, p := range list {
 		id := p.Request.ContainerID
@@ -50,7 +50,7 @@ func (h *Handler) adoptJournal(ctx context.Context, journal cni.Journal) {
 			}
 			h.alerts.Send(a)
 		}
-		if err := journal.Remove(id, ifname); err != nil {
+		if err := cniJournal.Remove(id, ifname); err != nil {
 			h.log.Error("journal of the CNI plugin not cleared", "workload", id, "err", err)
 		}
 	}

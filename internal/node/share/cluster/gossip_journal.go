@@ -13,15 +13,15 @@ import (
 )
 
 const (
-	// minJournal is the size in bytes up to which the journal grows even if the snapshot is smaller.
-	minJournal = 1 << 20
+	// minGossipJournal is the size in bytes up to which the gossip journal grows even if the snapshot is smaller.
+	minGossipJournal = 1 << 20
 	// retryShare is the ratio of idle time to writing time after a failure. Each attempt encodes the whole state.
 	retryShare = 20
 )
 
-// journal stores the gossip state. A snapshot replaces the stored increments once they are as large as the last
+// gossipJournal stores the gossip state. A snapshot replaces the stored increments once they are as large as the last
 // snapshot, so that the bytes written stay proportional to the changes.
-type journal struct {
+type gossipJournal struct {
 	reporter
 	store *store.Store
 	dirty chan struct{} // size 1: the state has unsaved changes
@@ -31,10 +31,10 @@ type journal struct {
 }
 
 // markDirty schedules a write of the cluster state.
-func (j *journal) markDirty() { routine.Wake(j.dirty) }
+func (j *gossipJournal) markDirty() { routine.Wake(j.dirty) }
 
 // run stores the cluster's state after it changed, until ctx ends. Stop writes the last changes.
-func (j *journal) run(ctx context.Context, state *gossip.State) error {
+func (j *gossipJournal) run(ctx context.Context, state *gossip.State) error {
 	for routine.Wait(ctx, j.dirty) && routine.Wait(ctx, aligned.Tick(routine.FlushEvery)) {
 		begin := time.Now()
 		written := j.write(state, false)
@@ -47,7 +47,7 @@ func (j *journal) run(ctx context.Context, state *gossip.State) error {
 }
 
 // acknowledgedWrites lists the stored local writes that the gossip state contains or has superseded.
-func (j *journal) acknowledgedWrites(state *gossip.State) ([]gossip.Record, error) {
+func (j *gossipJournal) acknowledgedWrites(state *gossip.State) ([]gossip.Record, error) {
 	writes, err := j.store.Said()
 	writes = slices.DeleteFunc(writes, func(rec gossip.Record) bool {
 		current, known := state.Look(rec.Class, rec.Key)
@@ -57,7 +57,7 @@ func (j *journal) acknowledgedWrites(state *gossip.State) ([]gossip.Record, erro
 }
 
 // write writes the changes of the cluster state, or all of it, and reports whether that succeeded.
-func (j *journal) write(state *gossip.State, whole bool) bool {
+func (j *gossipJournal) write(state *gossip.State, whole bool) bool {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	covered, err := j.acknowledgedWrites(state)
@@ -69,7 +69,7 @@ func (j *journal) write(state *gossip.State, whole bool) bool {
 		if data, err = state.Checkpoint(); err == nil {
 			err = j.store.PutSnapshot(data, covered)
 		}
-		j.remaining = max(len(data), minJournal)
+		j.remaining = max(len(data), minGossipJournal)
 	} else {
 		if data, err = state.Increment(); err == nil {
 			err = store.AppendIncrement(j.store, data, covered)
