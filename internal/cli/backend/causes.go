@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
-	"github.com/bulkhead-firewall/bulkhead/internal/model/history"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/policyhistory"
 )
 
 // A daemon numbers the writes that it sees by the pauses between them, and knows only their field manager. The journals
@@ -23,7 +23,7 @@ const (
 
 // cause is the entry of a command, with the journal that has it.
 type cause struct {
-	*history.Entry
+	*policyhistory.Entry
 	journal *journal
 }
 
@@ -44,10 +44,10 @@ func (b *Cluster) commandsIn(ctx context.Context, namespace string) (out []*caus
 		return nil
 	}
 	for _, e := range j.entries {
-		if namespace != history.CentralJournal {
+		if namespace != policyhistory.CentralJournal {
 			e.Who = "" // a team can write any name
 		}
-		if e.Number >= history.FirstEntry {
+		if e.Number >= policyhistory.FirstEntry {
 			out = append(out, &cause{&e, j})
 		}
 	}
@@ -56,11 +56,11 @@ func (b *Cluster) commandsIn(ctx context.Context, namespace string) (out []*caus
 
 // commandsFor returns the commands of the central journal, and those of the teams that may have made other edits.
 func (b *Cluster) commandsFor(ctx context.Context, changes []api.ObjectChange) []*cause {
-	commands := b.commandsIn(ctx, history.CentralJournal)
+	commands := b.commandsIn(ctx, policyhistory.CentralJournal)
 	var namespaces []string
 	for i, causes := range causesOf(changes, commands) {
 		for j, e := range changes[i].Policies {
-			isNew := e.Namespace != "" && e.Namespace != history.CentralJournal && !slices.Contains(namespaces, e.Namespace)
+			isNew := e.Namespace != "" && e.Namespace != policyhistory.CentralJournal && !slices.Contains(namespaces, e.Namespace)
 			if causes[j] == nil && mayBePlugin(changes[i].Who) && isNew && len(namespaces) < maxTeamJournals {
 				namespaces = append(namespaces, e.Namespace)
 			}
@@ -128,7 +128,7 @@ func isEdit(written api.PolicyText, seen api.PolicyEdit) bool {
 	switch {
 	case written.PolicyName != seen.PolicyName || (written.After == "") != seen.Removed:
 		return false
-	case seen.Before == "" || seen.Before == history.OmittedText:
+	case seen.Before == "" || seen.Before == policyhistory.OmittedText:
 		return (written.Before == "") == (seen.Before == "")
 	}
 	before, err := decode(seen.Before)

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
-	"github.com/bulkhead-firewall/bulkhead/internal/model/history"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/policyhistory"
 	"github.com/bulkhead-firewall/bulkhead/internal/testkit/wait"
 )
 
@@ -48,9 +48,9 @@ func TestChangeHasOneAuthor(t *testing.T) {
 
 func TestEachWriteExplainsOneEdit(t *testing.T) {
 	now, name := time.Now(), api.PolicyName{Kind: "Policy", Namespace: "shop", Name: "db"}
-	deletion := &cause{Entry: &history.Entry{Began: now.Add(-5 * time.Minute), Time: now, Policies: []api.PolicyText{{PolicyName: name, Before: "old"}}}}
+	deletion := &cause{Entry: &policyhistory.Entry{Began: now.Add(-5 * time.Minute), Time: now, Policies: []api.PolicyText{{PolicyName: name, Before: "old"}}}}
 	seen := func(ago time.Duration, manager string, removed bool) api.ObjectChange {
-		return api.ObjectChange{Time: now.Add(-ago), Who: manager, Policies: []api.PolicyEdit{{PolicyName: name, Before: history.OmittedText, Removed: removed}}}
+		return api.ObjectChange{Time: now.Add(-ago), Who: manager, Policies: []api.PolicyEdit{{PolicyName: name, Before: policyhistory.OmittedText, Removed: removed}}}
 	}
 	changes := []api.ObjectChange{
 		seen(-time.Second, "", true), // by kubectl, after the command
@@ -163,7 +163,7 @@ func TestCommandOfATeamIsOneChange(t *testing.T) {
 	c := newCluster(t, dbPolicy("x", "api", ""), dbPolicy("z", "web", ""))
 	before := c.dump()
 	c.setFailure(func(r *http.Request) int {
-		if r.Method != http.MethodGet && strings.HasPrefix(r.URL.Path, configMaps(history.CentralJournal)) {
+		if r.Method != http.MethodGet && strings.HasPrefix(r.URL.Path, configMaps(policyhistory.CentralJournal)) {
 			return http.StatusForbidden
 		}
 		return 0

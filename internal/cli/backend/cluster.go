@@ -14,7 +14,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/cli/backend/team"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli/clusterconn"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/change"
-	"github.com/bulkhead-firewall/bulkhead/internal/model/history"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/policyhistory"
 )
 
 // Options describe the command that uses a Cluster.
@@ -49,7 +49,7 @@ func New(kube *clusterconn.Client, tunnel http.RoundTripper, o Options) *Cluster
 	}
 	b := &Cluster{kube: kube, tunnel: tunnel, options: o}
 	b.daemon = api.NewClientWithTransport("the cluster", forwarder{b})
-	b.pending.Confirmation = history.NewConfirmation(processClock())
+	b.pending.Confirmation = policyhistory.NewConfirmation(processClock())
 	return b
 }
 

@@ -7,31 +7,31 @@ import (
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
-	"github.com/bulkhead-firewall/bulkhead/internal/model/history"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/policyhistory"
 )
 
 // pending is the change that awaits confirmation. Daemons cannot write objects, so this process rolls it back.
 type pending struct {
-	*history.Confirmation
+	*policyhistory.Confirmation
 
 	mu          sync.Mutex
-	log         history.Memory // the last change that awaited confirmation
-	done        written        // the steps of that change, which a rollback reverts
-	stop        func()         // ends the goroutine that watches its deadline
-	rollbackErr error          // why a rollback at the deadline failed
+	log         policyhistory.Memory // the last change that awaited confirmation
+	done        written              // the steps of that change, which a rollback reverts
+	stop        func()               // ends the goroutine that watches its deadline
+	rollbackErr error                // why a rollback at the deadline failed
 }
 
 // processClock measures deadlines from the start of this process.
-func processClock() func() history.Moment {
+func processClock() func() policyhistory.Moment {
 	start := time.Now()
-	return func() history.Moment {
-		return history.Moment{Wall: time.Now(), Boot: "process", SinceBoot: time.Since(start)}
+	return func() policyhistory.Moment {
+		return policyhistory.Moment{Wall: time.Now(), Boot: "process", SinceBoot: time.Since(start)}
 	}
 }
 
 // awaitConfirmation makes a written change the pending one, and starts to watch its deadline. It does not block.
 func (b *Cluster) awaitConfirmation(ctx context.Context, done written, within time.Duration) *api.Pending {
-	g := history.Generation{Number: cmp.Or(done.entry.number, uint64(time.Now().Unix())), Who: b.kube.User(ctx)}
+	g := policyhistory.Generation{Number: cmp.Or(done.entry.number, uint64(time.Now().Unix())), Who: b.kube.User(ctx)}
 	p := &b.pending
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -40,7 +40,7 @@ func (b *Cluster) awaitConfirmation(ctx context.Context, done written, within ti
 	}
 	p.Set(p.Deadline(&g, within))
 	p.done = done
-	p.log.List = []history.Generation{g}
+	p.log.List = []policyhistory.Generation{g}
 	ctx, p.stop = context.WithCancel(context.WithoutCancel(ctx))
 	go p.Run(ctx, b.expire)
 	return p.Row()
@@ -54,7 +54,7 @@ func (p *pending) settleLocked(state string) {
 }
 
 // expire rolls back a change unless it has been confirmed or declined in the meantime.
-func (b *Cluster) expire(change *history.Pending) {
+func (b *Cluster) expire(change *policyhistory.Pending) {
 	p := &b.pending
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -64,7 +64,7 @@ func (b *Cluster) expire(change *history.Pending) {
 	if err := b.takeBack(context.Background(), p.done); err != nil {
 		p.rollbackErr = api.Errorf(api.Internal, "an unconfirmed change is still applied: %v", err)
 	}
-	p.settleLocked(history.StateRolledBack)
+	p.settleLocked(policyhistory.StateRolledBack)
 }
 
 // Close rolls back a change that still awaits confirmation. It returns an error if this or an earlier rollback failed.
@@ -85,7 +85,7 @@ func (p *pending) isAbout(number uint64) bool {
 	if number == 0 {
 		return p.Get() != nil
 	}
-	return number >= history.FirstObjectChange
+	return number >= policyhistory.FirstObjectChange
 }
 
 // decline rolls back the change that awaits confirmation, at the user's request.
@@ -93,7 +93,7 @@ func (b *Cluster) decline(ctx context.Context, r api.ApplyRequest) (api.ApplyRes
 	p := &b.pending
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	change, err := p.Declined(&r, history.Log{Storage: &p.log})
+	change, err := p.Declined(&r, policyhistory.Log{Storage: &p.log})
 	if err != nil {
 		return api.ApplyResult{}, err
 	}
@@ -104,7 +104,7 @@ func (b *Cluster) decline(ctx context.Context, r api.ApplyRequest) (api.ApplyRes
 	for _, e := range p.done.edits() {
 		back = append(back, edit{before: e.after, after: e.before})
 	}
-	defer p.settleLocked(history.StateRolledBack)
+	defer p.settleLocked(policyhistory.StateRolledBack)
 	return resultOf(back, back), b.takeBack(ctx, p.done)
 }
 
@@ -115,12 +115,12 @@ func (b *Cluster) confirm(ctx context.Context, r api.ConfirmRequest) (api.Pendin
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	row, err := p.Confirmable(r.Generation, history.Log{Storage: &p.log})
+	row, err := p.Confirmable(r.Generation, policyhistory.Log{Storage: &p.log})
 	if cleared := p.done.cleared.Pending; err == nil && cleared != nil {
 		_, err = b.daemon.Confirm(ctx, api.ConfirmRequest{Generation: cleared.Generation})
 	}
 	if err == nil {
-		p.settleLocked(history.StateConfirmed)
+		p.settleLocked(policyhistory.StateConfirmed)
 	}
 	return row, err
 }

@@ -8,7 +8,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/change"
-	"github.com/bulkhead-firewall/bulkhead/internal/model/history"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/policyhistory"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 )
 
@@ -26,7 +26,7 @@ func (b *Cluster) history(ctx context.Context, limit int) ([]api.Generation, err
 	// Only the daemon can confirm what the journal of a team says.
 	for _, c := range h.commands {
 		i := slices.IndexFunc(h.changes, func(x *joinedChange) bool { return x.command == c })
-		if !c.Concerns(b.options.Scope()) || (i < 0 && c.journal.Namespace != history.CentralJournal) {
+		if !c.Concerns(b.options.Scope()) || (i < 0 && c.journal.Namespace != policyhistory.CentralJournal) {
 			continue
 		}
 		row := c.asSeen(c.Row())
@@ -37,7 +37,7 @@ func (b *Cluster) history(ctx context.Context, limit int) ([]api.Generation, err
 		list = append(list, row)
 	}
 
-	others, _ := history.OfObjects(h.only(isOfOtherTool), b.options.Scope()).List(limit) // this log is in memory, so listing it cannot fail
+	others, _ := policyhistory.OfObjects(h.only(isOfOtherTool), b.options.Scope()).List(limit) // this log is in memory, so listing it cannot fail
 	list = append(list, others...)
 	slices.SortStableFunc(list, func(a, b api.Generation) int { return b.Time.Compare(a.Time) })
 	return limited(list, limit), err
@@ -81,14 +81,14 @@ func (b *Cluster) objectChange(ctx context.Context, number uint64) ([]api.Genera
 		return nil, err
 	}
 	if c != nil {
-		g, err := history.OfEntries([]history.Entry{*c.Entry}, anyEntry).Show(c.Number)
+		g, err := policyhistory.OfEntries([]policyhistory.Entry{*c.Entry}, anyEntry).Show(c.Number)
 		g.Command = g.Cause
 		if number != c.Number { // the number is that of a daemon
 			g = c.asSeen(g)
 		}
 		return []api.Generation{g}, err
 	}
-	g, err := history.OfObjects(h.only(isOfOtherTool), b.options.Scope()).Show(number)
+	g, err := policyhistory.OfObjects(h.only(isOfOtherTool), b.options.Scope()).Show(number)
 	return []api.Generation{g}, err
 }
 
@@ -96,7 +96,7 @@ func (b *Cluster) objectChange(ctx context.Context, number uint64) ([]api.Genera
 // rollback is about a generation of the daemon.
 func (b *Cluster) planRollback(ctx context.Context, r api.ApplyRequest) (*plan, error) {
 	numbered := r.Generation != nil // the user named the generation
-	if r.Pending != 0 || (numbered && *r.Generation < history.FirstObjectChange) {
+	if r.Pending != 0 || (numbered && *r.Generation < policyhistory.FirstObjectChange) {
 		return nil, nil
 	}
 	h, err := b.joinedHistory(ctx)
@@ -114,7 +114,7 @@ func (b *Cluster) planRollback(ctx context.Context, r api.ApplyRequest) (*plan, 
 	switch {
 	case !numbered:
 		changes = h.only(h.isFollowed)
-	case *to >= history.FirstEntry:
+	case *to >= policyhistory.FirstEntry:
 		if changes, err = h.after(*to); err != nil {
 			return nil, err
 		}
@@ -122,8 +122,8 @@ func (b *Cluster) planRollback(ctx context.Context, r api.ApplyRequest) (*plan, 
 	default:
 		second = *to
 	}
-	objects := history.OfObjects(changes, b.options.Scope())
-	if !numbered && history.GenerationIsLatest(newest, objects) {
+	objects := policyhistory.OfObjects(changes, b.options.Scope())
+	if !numbered && policyhistory.GenerationIsLatest(newest, objects) {
 		return nil, nil
 	}
 
@@ -158,7 +158,7 @@ func (b *Cluster) newestGeneration(ctx context.Context) ([]api.Generation, error
 }
 
 // planPast returns the plan that restores objects to an earlier state.
-func (b *Cluster) planPast(ctx context.Context, objects history.Log, past *history.Past) (*plan, error) {
+func (b *Cluster) planPast(ctx context.Context, objects policyhistory.Log, past *policyhistory.Past) (*plan, error) {
 	r, err := objects.Request(past)
 	if err != nil {
 		return nil, err

@@ -8,13 +8,13 @@ import (
 	"slices"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
-	"github.com/bulkhead-firewall/bulkhead/internal/model/history"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/policyhistory"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 )
 
 // entriesPerSecond converts the number of a command to the unit of a daemon's numbers.
-const entriesPerSecond = history.FirstEntry / history.FirstObjectChange
+const entriesPerSecond = policyhistory.FirstEntry / policyhistory.FirstObjectChange
 
 // joinedHistory is a daemon's history of objects, in which each command is one change.
 type joinedHistory struct {
@@ -146,7 +146,7 @@ func (b *Cluster) joinRecords(ctx context.Context, page *api.Records) {
 	for i, r := range page.Changes {
 		var c api.ObjectChange
 		if r.Cause == state.SourceKubernetes {
-			c = history.ObjectChangeOf(r)
+			c = policyhistory.ObjectChangeOf(r)
 		}
 		rows[r.Node], seen[r.Node] = append(rows[r.Node], &page.Changes[i]), append(seen[r.Node], c)
 		all = append(all, c)

@@ -13,7 +13,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
-	"github.com/bulkhead-firewall/bulkhead/internal/model/history"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/policyhistory"
 	"github.com/bulkhead-firewall/bulkhead/internal/restclient"
 )
 
@@ -31,26 +31,26 @@ type journal struct {
 	metav1.ObjectMeta `json:"metadata"`
 	BinaryData        map[string][]byte `json:"binaryData"`
 
-	entries []history.Entry // newest first
+	entries []policyhistory.Entry // newest first
 }
 
 func configMaps(namespace string) string { return "/api/v1/namespaces/" + namespace + "/configmaps" }
 
 // mayHold reports whether an entry is valid in the journal of a namespace. A team can write anything into its journal,
 // and an administrator may run the undo, so such an entry must stay within what the team can change itself.
-func mayHold(namespace string, e history.Entry) bool {
+func mayHold(namespace string, e policyhistory.Entry) bool {
 	outside := func(p api.PolicyText) bool { return p.Namespace != namespace || !kinds[p.Kind].namespaced }
 	onlyPolicies := len(e.Modes)+len(e.Overrides)+len(e.Replaced)+len(e.Generations) == 0
-	return namespace == history.CentralJournal || (onlyPolicies && !slices.ContainsFunc(slices.Concat(e.Policies, e.Steps), outside))
+	return namespace == policyhistory.CentralJournal || (onlyPolicies && !slices.ContainsFunc(slices.Concat(e.Policies, e.Steps), outside))
 }
 
 // readJournal returns the journal of a namespace, which is empty if it does not exist.
 func (b *Cluster) readJournal(ctx context.Context, namespace string) (*journal, error) {
 	j := &journal{
 		TypeMeta:   metav1.TypeMeta{APIVersion: "v1", Kind: "ConfigMap"},
-		ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Name: history.JournalName},
+		ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Name: policyhistory.JournalName},
 	}
-	if err := b.kube.Get(ctx, configMaps(namespace)+"/"+history.JournalName, j); api.HasCode(err, api.NotFound) {
+	if err := b.kube.Get(ctx, configMaps(namespace)+"/"+policyhistory.JournalName, j); api.HasCode(err, api.NotFound) {
 		return j, nil
 	} else if err != nil {
 		return nil, err
@@ -63,11 +63,11 @@ func (b *Cluster) readJournal(ctx context.Context, namespace string) (*journal, 
 
 // decode sets the entries from the data of the ConfigMap.
 func (j *journal) decode() (err error) {
-	if j.entries, err = history.DecodeJournal(j.BinaryData); err != nil {
+	if j.entries, err = policyhistory.DecodeJournal(j.BinaryData); err != nil {
 		return api.Errorf(api.Internal, "ConfigMap %s/%s is not a journal of changes: %v; delete it to start a new one",
-			j.Namespace, history.JournalName, err)
+			j.Namespace, policyhistory.JournalName, err)
 	}
-	j.entries = slices.DeleteFunc(j.entries, func(e history.Entry) bool { return !mayHold(j.Namespace, e) })
+	j.entries = slices.DeleteFunc(j.entries, func(e policyhistory.Entry) bool { return !mayHold(j.Namespace, e) })
 	return nil
 }
 
@@ -82,8 +82,8 @@ func (j *journal) encode() error {
 		w := gzip.NewWriter(&data)
 		_, _ = w.Write(text) // a buffer cannot fail
 		_ = w.Close()
-		if data.Len() <= maxJournalBytes && len(text) <= history.MaxJournalText {
-			j.BinaryData = map[string][]byte{history.JournalKey: data.Bytes()}
+		if data.Len() <= maxJournalBytes && len(text) <= policyhistory.MaxJournalText {
+			j.BinaryData = map[string][]byte{policyhistory.JournalKey: data.Bytes()}
 			j.noteDropped(j.entries[n:])
 			return nil
 		}
@@ -107,11 +107,11 @@ func (b *Cluster) updateJournal(ctx context.Context, namespace string, edit func
 		r := restclient.Request{Method: http.MethodPost, Path: configMaps(namespace), Body: j}
 		if j.ResourceVersion != "" {
 			r.Method = http.MethodPut
-			r.Path += "/" + history.JournalName
+			r.Path += "/" + policyhistory.JournalName
 		}
 		if err := b.kube.Do(ctx, r, nil); !api.HasCode(err, api.Conflict) {
 			return err
 		}
 	}
-	return fmt.Errorf("other clients keep changing ConfigMap %s/%s", namespace, history.JournalName)
+	return fmt.Errorf("other clients keep changing ConfigMap %s/%s", namespace, policyhistory.JournalName)
 }

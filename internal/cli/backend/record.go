@@ -11,7 +11,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/change"
-	"github.com/bulkhead-firewall/bulkhead/internal/model/history"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/policyhistory"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 )
 
@@ -48,7 +48,7 @@ func (b *Cluster) record(ctx context.Context, r api.ApplyRequest, p *plan, done 
 		j.entries = slices.Insert(j.entries, 0, e)
 	}
 
-	namespace := history.CentralJournal
+	namespace := policyhistory.CentralJournal
 	if p.undo != nil {
 		namespace = p.undo.journal
 	}
@@ -64,7 +64,7 @@ func (b *Cluster) record(ctx context.Context, r api.ApplyRequest, p *plan, done 
 	}
 
 	undo := command.UndoByNumber(e.Number)
-	if namespace != history.CentralJournal {
+	if namespace != policyhistory.CentralJournal {
 		undo = undo.In(namespace)
 	}
 	result.Change = e.Number
@@ -73,8 +73,8 @@ func (b *Cluster) record(ctx context.Context, r api.ApplyRequest, p *plan, done 
 }
 
 // entryOf returns the content of the entry of a change.
-func entryOf(r api.ApplyRequest, done written) history.Entry {
-	e := history.Entry{
+func entryOf(r api.ApplyRequest, done written) policyhistory.Entry {
+	e := policyhistory.Entry{
 		Began: done.began, Cause: cmp.Or(r.Do, "apply"), Message: r.Message, Overrides: done.overrides, Generations: done.generations,
 	}
 	if steps := slices.Concat(done.first, done.last); len(steps) > len(done.edits()) {
@@ -126,8 +126,8 @@ func (b *Cluster) recordDecline(ctx context.Context, at recorded) {
 	})
 }
 
-func indexOf(entries []history.Entry, number uint64) int {
-	return slices.IndexFunc(entries, func(e history.Entry) bool { return e.Number == number })
+func indexOf(entries []policyhistory.Entry, number uint64) int {
+	return slices.IndexFunc(entries, func(e policyhistory.Entry) bool { return e.Number == number })
 }
 
 // modesByCommand returns the modes that commands have set for services, which may be all services.

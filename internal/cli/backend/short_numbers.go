@@ -12,7 +12,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
-	"github.com/bulkhead-firewall/bulkhead/internal/model/history"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/policyhistory"
 	"github.com/bulkhead-firewall/bulkhead/internal/restclient"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 )
@@ -32,7 +32,7 @@ func (j *journal) dropped() []string {
 	return list[:min(len(list), maxDropped)]
 }
 
-func (j *journal) noteDropped(entries []history.Entry) {
+func (j *journal) noteDropped(entries []policyhistory.Entry) {
 	if len(entries) == 0 {
 		return
 	}
@@ -100,11 +100,11 @@ func (b *Cluster) FullNumber(ctx context.Context, short string) (uint64, error) 
 func (b *Cluster) readableJournals(ctx context.Context) ([]*journal, error) {
 	// An administrator's history includes the changes of teams. Other users may not list those.
 	var all struct{ Items []*journal }
-	named := url.Values{"fieldSelector": {"metadata.name=" + history.JournalName}}
+	named := url.Values{"fieldSelector": {"metadata.name=" + policyhistory.JournalName}}
 	_ = b.kube.Do(ctx, restclient.Request{Path: "/api/v1/configmaps", Query: named}, &all)
-	journals := slices.DeleteFunc(all.Items, func(j *journal) bool { return j.Name != history.JournalName || j.decode() != nil })
+	journals := slices.DeleteFunc(all.Items, func(j *journal) bool { return j.Name != policyhistory.JournalName || j.decode() != nil })
 
-	for _, namespace := range []string{history.CentralJournal, b.ownJournal()} {
+	for _, namespace := range []string{policyhistory.CentralJournal, b.ownJournal()} {
 		j, err := b.readJournal(ctx, namespace)
 		if err == nil {
 			journals = append(journals, j)

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
-	"github.com/bulkhead-firewall/bulkhead/internal/model/history"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/policyhistory"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 )
 
@@ -17,7 +17,7 @@ func (c *cluster) addEntries(namespace string, numbers ...uint64) {
 	c.t.Helper()
 	err := c.backend.updateJournal(c.t.Context(), namespace, func(j *journal) {
 		for _, n := range numbers {
-			j.entries = slices.Insert(j.entries, 0, history.Entry{Number: n})
+			j.entries = slices.Insert(j.entries, 0, policyhistory.Entry{Number: n})
 		}
 	})
 	if err != nil {
@@ -39,7 +39,7 @@ func TestShortNumberUndoesItsChange(t *testing.T) {
 }
 
 func TestShortNumberSelectsNoOtherChange(t *testing.T) {
-	const old, period = 5*history.FirstEntry + 777, 100_000 // in the future, so that it decides the next number
+	const old, period = 5*policyhistory.FirstEntry + 777, 100_000 // in the future, so that it decides the next number
 	short := command.ChangeName(old)
 
 	t.Run("after its entry was dropped", func(t *testing.T) {
@@ -48,7 +48,7 @@ func TestShortNumberSelectsNoOtherChange(t *testing.T) {
 		for i := range uint64(maxEntries) {
 			numbers = append(numbers, old+period-maxEntries+i)
 		}
-		c.addEntries(history.CentralJournal, numbers...)
+		c.addEntries(policyhistory.CentralJournal, numbers...)
 
 		// The next number would be old+period.
 		if got := c.apply(api.ApplyRequest{Files: files(dbPolicy("db", "api", ""))}).Change; got != old+period+1 {
@@ -60,10 +60,10 @@ func TestShortNumberSelectsNoOtherChange(t *testing.T) {
 		c.wantRefusal(undoing(old), "change "+short+" is not known")
 	})
 
-	for _, namespace := range []string{history.CentralJournal, "default", "shop"} {
+	for _, namespace := range []string{policyhistory.CentralJournal, "default", "shop"} {
 		t.Run("with a twin in "+namespace, func(t *testing.T) {
 			c := newCluster(t)
-			c.addEntries(history.CentralJournal, old)
+			c.addEntries(policyhistory.CentralJournal, old)
 			c.addEntries(namespace, old+period)
 			_, err := c.backend.FullNumber(t.Context(), short)
 			if !api.HasCode(err, api.Conflict) || !strings.Contains(err.Error(), fmt.Sprint(uint64(old+period))) {

@@ -10,7 +10,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli/backend/team"
-	"github.com/bulkhead-firewall/bulkhead/internal/model/history"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/policyhistory"
 )
 
 // maxBody limits a request body, which may come from a browser.
@@ -51,7 +51,7 @@ func (b *Cluster) RoundTrip(r *http.Request) (*http.Response, error) {
 			limit, _ := strconv.Atoi(q.Get("limit"))
 			return respond(b.history(r.Context(), limit))
 		}
-		if number, _ := strconv.ParseUint(q.Get("generation"), 10, 64); number >= history.FirstObjectChange {
+		if number, _ := strconv.ParseUint(q.Get("generation"), 10, 64); number >= policyhistory.FirstObjectChange {
 			return respond(b.objectChange(r.Context(), number))
 		}
 	case "POST " + api.PathRecords:

@@ -8,7 +8,7 @@ import (
 	"slices"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
-	"github.com/bulkhead-firewall/bulkhead/internal/model/history"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/policyhistory"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/kube"
@@ -64,7 +64,7 @@ func (b *Cluster) planUndo(ctx context.Context, r api.ApplyRequest) (*plan, erro
 }
 
 // revertedPolicies returns the objects that have a part of a change, each with that part.
-func (b *Cluster) revertedPolicies(ctx context.Context, t *target) (names []api.PolicyName, changes []history.PolicyChange, err error) {
+func (b *Cluster) revertedPolicies(ctx context.Context, t *target) (names []api.PolicyName, changes []policyhistory.PolicyChange, err error) {
 	for _, x := range t.entry.Policies {
 		names = append(names, x.PolicyName)
 	}
@@ -96,7 +96,7 @@ func (b *Cluster) planUndoOfModes(ctx context.Context, p *plan, r api.ApplyReque
 			continue
 		}
 		current := kube.ModeLabels(live.Labels, live.Annotations)[x.Service]
-		if err := t.CheckMode(t.Modes[i], history.LabelMode(current)); err != nil {
+		if err := t.CheckMode(t.Modes[i], policyhistory.LabelMode(current)); err != nil {
 			return err
 		}
 		p.labels = append(p.labels, api.ModeLabel{Namespace: x.Namespace, Service: x.Service, Mode: x.Before})

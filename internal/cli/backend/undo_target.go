@@ -7,15 +7,15 @@ import (
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
-	"github.com/bulkhead-firewall/bulkhead/internal/model/history"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/policyhistory"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
 // target is a change of Kubernetes objects that is to be undone.
 type target struct {
-	*history.Target
-	entry   history.Entry
+	*policyhistory.Target
+	entry   policyhistory.Entry
 	journal string // the namespace of the journal that records the undo
 }
 
@@ -25,8 +25,8 @@ func (b *Cluster) ownJournal() string {
 }
 
 // findJournal returns the first journal that the user can read and that has a matching entry, or else an empty one.
-func (b *Cluster) findJournal(ctx context.Context, matches func(history.Entry) bool) (*journal, error) {
-	for _, namespace := range []string{history.CentralJournal, b.ownJournal()} {
+func (b *Cluster) findJournal(ctx context.Context, matches func(policyhistory.Entry) bool) (*journal, error) {
+	for _, namespace := range []string{policyhistory.CentralJournal, b.ownJournal()} {
 		j, err := b.readJournal(ctx, namespace)
 		if api.HasCode(err, api.Denied) {
 			continue
@@ -42,16 +42,16 @@ func (b *Cluster) findJournal(ctx context.Context, matches func(history.Entry) b
 // it returns the history of objects instead, unless the number is that of a generation.
 func (b *Cluster) findCommand(ctx context.Context, n uint64) (*cause, *joinedHistory, error) {
 	switch {
-	case n < history.FirstObjectChange:
+	case n < policyhistory.FirstObjectChange:
 		g, _ := b.daemon.Generation(ctx, n) // the daemon reports an unknown one when it gets the request
-		for _, c := range b.commandsIn(ctx, history.CentralJournal) {
+		for _, c := range b.commandsIn(ctx, policyhistory.CentralJournal) {
 			if c.made(n, g.Time) {
 				return c, nil, nil
 			}
 		}
 		return nil, nil, nil
-	case n >= history.FirstEntry: // this needs no daemon
-		j, err := b.findJournal(ctx, func(e history.Entry) bool { return e.Number == n })
+	case n >= policyhistory.FirstEntry: // this needs no daemon
+		j, err := b.findJournal(ctx, func(e policyhistory.Entry) bool { return e.Number == n })
 		if err != nil {
 			return nil, nil, err
 		}
@@ -61,17 +61,17 @@ func (b *Cluster) findCommand(ctx context.Context, n uint64) (*cause, *joinedHis
 	}
 
 	h, err := b.joinedHistory(ctx)
-	if err != nil && n < history.FirstEntry {
+	if err != nil && n < policyhistory.FirstEntry {
 		return nil, nil, err
 	}
 	c, err := h.commandOf(n)
-	if c == nil && n >= history.FirstEntry {
-		err = history.Unknown(n)
+	if c == nil && n >= policyhistory.FirstEntry {
+		err = policyhistory.Unknown(n)
 	}
 	return c, h, err
 }
 
-func anyEntry(history.Entry) bool { return true }
+func anyEntry(policyhistory.Entry) bool { return true }
 
 // findTarget returns change n or, if n is 0, the user's latest change in the selected namespace. It returns nil if that
 // is a generation of the daemon.
@@ -92,7 +92,7 @@ func (b *Cluster) findTarget(ctx context.Context, n uint64) (*target, error) {
 
 func (b *Cluster) latestTarget(ctx context.Context) (*target, error) {
 	user := b.kube.User(ctx)
-	isOwn := func(e history.Entry) bool { return e.Who == user && e.Concerns(b.options.Scope()) }
+	isOwn := func(e policyhistory.Entry) bool { return e.Who == user && e.Concerns(b.options.Scope()) }
 	j, err := b.findJournal(ctx, isOwn)
 	if err != nil || b.generationIsLatest(ctx, j) {
 		return nil, err
@@ -100,8 +100,8 @@ func (b *Cluster) latestTarget(ctx context.Context) (*target, error) {
 	return targetIn(j.Namespace, j.entries, 0, isOwn)
 }
 
-func targetIn(journal string, entries []history.Entry, n uint64, own func(history.Entry) bool) (*target, error) {
-	t, err := history.OfEntries(entries, own).Target(n)
+func targetIn(journal string, entries []policyhistory.Entry, n uint64, own func(policyhistory.Entry) bool) (*target, error) {
+	t, err := policyhistory.OfEntries(entries, own).Target(n)
 	if err != nil {
 		return nil, err
 	}
@@ -136,19 +136,19 @@ func (b *Cluster) observedTarget(ctx context.Context, h *joinedHistory, n uint64
 	if err != nil {
 		return nil, err
 	}
-	return targetIn(history.CentralJournal, entries, n, anyEntry)
+	return targetIn(policyhistory.CentralJournal, entries, n, anyEntry)
 }
 
 // observedSince returns a history of objects in the selected namespace, back to change n. The daemon keeps only the
 // versions that were replaced, so the result of an edit comes from the next one, or from the live object.
-func (b *Cluster) observedSince(ctx context.Context, h api.ObjectHistory, n uint64) (entries []history.Entry, err error) {
+func (b *Cluster) observedSince(ctx context.Context, h api.ObjectHistory, n uint64) (entries []policyhistory.Entry, err error) {
 	selected := func(namespace string) bool { return b.options.Scope() == "" || b.options.Scope() == namespace }
 	next := map[api.PolicyName]*object{}
 	for _, c := range h.Changes {
 		if c.Number < n {
 			break
 		}
-		e := history.Entry{Number: c.Number, Time: c.Time, Cause: state.SourceKubernetes, Who: "the Kubernetes API"}
+		e := policyhistory.Entry{Number: c.Number, Time: c.Time, Cause: state.SourceKubernetes, Who: "the Kubernetes API"}
 		e.Modes = slices.DeleteFunc(c.Modes, func(m api.ModeEdit) bool { return !selected(m.Namespace) })
 		for _, p := range slices.DeleteFunc(c.Policies, func(p api.PolicyEdit) bool { return !selected(p.Namespace) }) {
 			var before *object

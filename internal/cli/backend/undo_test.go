@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
-	"github.com/bulkhead-firewall/bulkhead/internal/model/history"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/patch"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/policyhistory"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 )
 
@@ -165,7 +165,7 @@ func TestUndoByTeam(t *testing.T) {
 	c.client = api.NewClientWithTransport("test",
 		New(c.backend.kube, deniedTunnel{}, Options{Scope: shop, DefaultNamespace: shop, Warn: t.Logf, Now: time.Now}))
 	c.setFailure(func(r *http.Request) int {
-		if strings.HasPrefix(r.URL.Path, configMaps(history.CentralJournal)) {
+		if strings.HasPrefix(r.URL.Path, configMaps(policyhistory.CentralJournal)) {
 			return http.StatusForbidden
 		}
 		return 0
@@ -184,15 +184,15 @@ func TestUndoByTeam(t *testing.T) {
 		return api.PolicyName{Kind: "Policy", Namespace: namespace, Name: "x"}
 	}
 	for _, tt := range []struct {
-		entry history.Entry
+		entry policyhistory.Entry
 		want  string
 	}{
-		{history.Entry{Modes: []api.ModeEdit{{ModeLabel: api.ModeLabel{Namespace: "shop"}, Before: "learn"}}}, "not known"},
-		{history.Entry{Policies: []api.PolicyText{{PolicyName: name("billing"), Before: elsewhere}}}, "not known"},
-		{history.Entry{Policies: []api.PolicyText{{PolicyName: name("shop"), Before: elsewhere}}}, "damaged"},
+		{policyhistory.Entry{Modes: []api.ModeEdit{{ModeLabel: api.ModeLabel{Namespace: "shop"}, Before: "learn"}}}, "not known"},
+		{policyhistory.Entry{Policies: []api.PolicyText{{PolicyName: name("billing"), Before: elsewhere}}}, "not known"},
+		{policyhistory.Entry{Policies: []api.PolicyText{{PolicyName: name("shop"), Before: elsewhere}}}, "damaged"},
 	} {
 		tt.entry.Number = result.Change
-		if err := c.backend.updateJournal(t.Context(), "shop", func(j *journal) { j.entries = []history.Entry{tt.entry} }); err != nil {
+		if err := c.backend.updateJournal(t.Context(), "shop", func(j *journal) { j.entries = []policyhistory.Entry{tt.entry} }); err != nil {
 			t.Fatal(err)
 		}
 		c.wantRefusal(undoing(result.Change), tt.want)

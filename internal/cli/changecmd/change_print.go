@@ -7,7 +7,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
-	"github.com/bulkhead-firewall/bulkhead/internal/model/history"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/policyhistory"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/advice"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/terminal"
@@ -153,8 +153,8 @@ func printFiles(v cli.View, files, removed []string, deletion string) {
 // shownCause returns the cause of a change, in which the number of an undone change has its short form.
 func shownCause(cause string) string {
 	n, err := strconv.ParseUint(cause[strings.LastIndex(cause, " ")+1:], 10, 64)
-	if err != nil || cause != history.UndoCause(n) {
+	if err != nil || cause != policyhistory.UndoCause(n) {
 		return cause
 	}
-	return history.CauseUndo + " of " + command.ChangeName(n)
+	return policyhistory.CauseUndo + " of " + command.ChangeName(n)
 }

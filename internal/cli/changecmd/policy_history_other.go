@@ -8,7 +8,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
-	"github.com/bulkhead-firewall/bulkhead/internal/model/history"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/policyhistory"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/count"
 )
 
@@ -66,7 +66,7 @@ func (a *app) otherChangeRows(changes []api.RecordedChange, namespace string, li
 		if c.Number != 0 || !slices.ContainsFunc(c.Edits, inScope) {
 			continue
 		}
-		e := event{c.Time.UnixMilli(), c.Cause, history.DescribeChange(cli.ShownChange(a.Platform(), c))}
+		e := event{c.Time.UnixMilli(), c.Cause, policyhistory.DescribeChange(cli.ShownChange(a.Platform(), c))}
 		if i := slices.IndexFunc(events, func(later event) bool {
 			return later.text == e.text && later.time-e.time < sameChangeWithin.Milliseconds() && !slices.Contains(nodes[later], c.Node)
 		}); i >= 0 {

@@ -7,7 +7,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
-	"github.com/bulkhead-firewall/bulkhead/internal/model/history"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/policyhistory"
 )
 
 func (a *app) policyRollback() *cobra.Command {
@@ -63,7 +63,7 @@ func (a *app) checkLatestChange(ctx context.Context, path string) error {
 		return nil
 	}
 	own, err := a.Client().History(ctx, 1)
-	if err != nil || history.GenerationIsLatest(own, history.OfObjects(objects, "")) {
+	if err != nil || policyhistory.GenerationIsLatest(own, policyhistory.OfObjects(objects, "")) {
 		return err
 	}
 	return cli.Refused("the latest change was made in the Kubernetes API; "+

@@ -11,6 +11,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/history"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/past"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/policyhistory"
 	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/count"
@@ -136,7 +137,7 @@ func printOpening(v cli.View, o opening, at func(time.Time) string, node string)
 
 // changeText returns a text such as "admin set mode alert (change 7)".
 func changeText(v cli.View, c past.Change, node string) string {
-	text := history.DescribeChange(cli.ShownChange(v.Platform, c))
+	text := policyhistory.DescribeChange(cli.ShownChange(v.Platform, c))
 	if len(c.Edits) > 0 && c.Who != "" && c.Number != 0 {
 		e := c.Edits[0]
 		isOther := func(o api.RecordedEdit) bool {

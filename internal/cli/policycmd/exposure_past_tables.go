@@ -10,6 +10,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/history"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/past"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/policyhistory"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/count"
 )
 
@@ -37,7 +38,7 @@ func printRecords(v cli.View, r PastExposureResult) {
 			}
 		}
 		for _, c := range s.Changes {
-			changes = append(changes, []string{name, cli.Date(c.Time), gainsText(v, c.Widened), history.DescribeChange(cli.ShownChange(v.Platform, c))})
+			changes = append(changes, []string{name, cli.Date(c.Time), gainsText(v, c.Widened), policyhistory.DescribeChange(cli.ShownChange(v.Platform, c))})
 		}
 		for _, c := range s.Callers {
 			callers = append(callers, callerRow(v, name, c))

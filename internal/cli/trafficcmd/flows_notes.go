@@ -9,6 +9,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/history"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/policyhistory"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/count"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 )
@@ -97,7 +98,7 @@ func (a *app) changeLines(n *flowNotes) (lines []string) {
 		if !n.named[changeKey{c.Node, c.Time.UnixMilli()}] {
 			continue
 		}
-		key := change{changeName(c.Number, c.Time), history.DescribeChange(cli.ShownChange(a.Platform(), c))}
+		key := change{changeName(c.Number, c.Time), policyhistory.DescribeChange(cli.ShownChange(a.Platform(), c))}
 		if c.Late {
 			key.text += " (found then; made earlier)"
 		}

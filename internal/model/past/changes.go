@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
-	"github.com/bulkhead-firewall/bulkhead/internal/model/history"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/policyhistory"
 )
 
 // spread is the time within which equal edits on different nodes count as one change. A node that applies the change
@@ -49,7 +49,7 @@ func (c *changes) add(page api.Records) {
 				}
 			}
 		}
-		if shared.Cause == history.CauseCluster && r.Cause != history.CauseCluster { // only its origin knows the user
+		if shared.Cause == policyhistory.CauseCluster && r.Cause != policyhistory.CauseCluster { // only its origin knows the user
 			shared.Node, shared.Number, shared.Cause, shared.Who, shared.Message = r.Node, r.Number, r.Cause, r.Who, r.Message
 		}
 		shared.applied[r.Node] = r.Time

@@ -7,7 +7,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/identity"
-	"github.com/bulkhead-firewall/bulkhead/internal/model/history"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/policyhistory"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/policytext"
 	"github.com/bulkhead-firewall/bulkhead/kube"
 	"github.com/bulkhead-firewall/bulkhead/policy"
@@ -17,10 +17,10 @@ import (
 const journalWait = 10 * time.Second
 
 // journals has the entries that one check has read, by namespace.
-type journals map[string][]history.Entry
+type journals map[string][]policyhistory.Entry
 
 // journalOf returns the entries of a namespace, newest first. It reads them once for each check.
-func (w *Watcher) journalOf(ctx context.Context, read journals, namespace string) []history.Entry {
+func (w *Watcher) journalOf(ctx context.Context, read journals, namespace string) []policyhistory.Entry {
 	if _, isRead := read[namespace]; !isRead {
 		entries, err := w.hooks.Journal(ctx, namespace)
 		if err != nil {
@@ -34,7 +34,7 @@ func (w *Watcher) journalOf(ctx context.Context, read journals, namespace string
 // isDeletedByPlugin reports whether the last command that wrote a policy has just deleted it. After an earlier deletion,
 // another tool may have created the policy again.
 func (w *Watcher) isDeletedByPlugin(ctx context.Context, read journals, name api.PolicyName, since time.Time) (deleted bool) {
-	for _, namespace := range []string{history.CentralJournal, name.Namespace} {
+	for _, namespace := range []string{policyhistory.CentralJournal, name.Namespace} {
 		for _, e := range w.journalOf(ctx, read, namespace) {
 			for _, edit := range e.Writes() {
 				if edit.PolicyName == name && !e.Declined && !e.Time.Before(since) {
@@ -49,14 +49,14 @@ func (w *Watcher) isDeletedByPlugin(ctx context.Context, read journals, name api
 // declaredByPlugin returns the parts that commands of the plugin have taken from a service since its record was made. A
 // journal that cannot be read declares nothing.
 func (w *Watcher) declaredByPlugin(ctx context.Context, read journals, r record, x *identity.Workload) (taken parts) {
-	for _, namespace := range []string{history.CentralJournal, x.Namespace} {
+	for _, namespace := range []string{policyhistory.CentralJournal, x.Namespace} {
 		for _, e := range w.journalOf(ctx, read, namespace) {
 			if e.Time.Before(r.Since) || e.Declined {
 				continue
 			}
 
 			// A team can write anything into its journal, but change only its own policies.
-			isCentral := namespace == history.CentralJournal
+			isCentral := namespace == policyhistory.CentralJournal
 			if isCentral && slices.ContainsFunc(e.Modes, func(m api.ModeEdit) bool { return w.lowers(m, r, x) }) {
 				taken |= r.Parts &^ r.Missing
 			}

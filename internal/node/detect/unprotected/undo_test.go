@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
-	"github.com/bulkhead-firewall/bulkhead/internal/model/history"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/policyhistory"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -33,7 +33,7 @@ func TestUndoRestoresTheLossAndNothingElse(t *testing.T) {
 		}, "restore it: bulkhead undo 3;"},
 		{"a command has deleted a permission before", func(r *rig) {
 			name := api.PolicyName{Kind: policy.KindPolicy, Namespace: "shop", Name: "db"}
-			r.journal = []history.Entry{{Time: r.now, Policies: []api.PolicyText{{PolicyName: name}}}}
+			r.journal = []policyhistory.Entry{{Time: r.now, Policies: []api.PolicyText{{PolicyName: name}}}}
 			r.object("shop/db", "")
 			r.pass(5 * time.Second)
 			r.object("shop/closed", "")

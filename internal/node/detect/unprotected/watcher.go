@@ -21,7 +21,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/aligned"
-	"github.com/bulkhead-firewall/bulkhead/internal/model/history"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/policyhistory"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/desired"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/env"
@@ -76,7 +76,7 @@ type Hooks struct {
 	// Changes returns the changes of objects that can be undone, newest first, with numbers that are valid on all nodes.
 	Changes func(context.Context) []api.ObjectChange
 	// Journal returns the plugin's entries in a namespace.
-	Journal func(ctx context.Context, namespace string) ([]history.Entry, error)
+	Journal func(ctx context.Context, namespace string) ([]policyhistory.Entry, error)
 }
 
 // change is one step of the desired state.

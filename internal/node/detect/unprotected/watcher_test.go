@@ -15,7 +15,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/alert"
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/identity"
-	"github.com/bulkhead-firewall/bulkhead/internal/model/history"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/policyhistory"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/node"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/detect/unprotected"
@@ -39,7 +39,7 @@ type rig struct {
 	health  *health.Status
 	now     time.Time
 	alerts  []alert.Alert
-	journal []history.Entry
+	journal []policyhistory.Entry
 	changes []api.ObjectChange // newest first
 	deleted string             // the namespace whose pods are terminating
 	others  []string           // the other members of the cluster
@@ -96,7 +96,7 @@ func (r *rig) start() {
 	r.watcher = unprotected.New(e, r.Desired)
 	r.watcher.Connect(unprotected.Hooks{
 		Alerts: func(alert.Kind) []alert.Alert { return r.alerts }, CloseAlert: r.ack, Synced: func() bool { return true },
-		Journal:     func(context.Context, string) ([]history.Entry, error) { return r.journal, nil },
+		Journal:     func(context.Context, string) ([]policyhistory.Entry, error) { return r.journal, nil },
 		Changes:     func(context.Context) []api.ObjectChange { return r.changes },
 		Terminating: func(w *identity.Workload) bool { return w.Namespace == r.deleted },
 	})
@@ -351,7 +351,7 @@ func TestChangedLabelIsNamed(t *testing.T) {
 
 	// protect tries a new policy in mode alert, which restores nothing yet.
 	toAlert := api.ModeLabel{Namespace: "shop", Service: "db", Mode: "alert"}
-	r.journal = []history.Entry{{Time: r.now, Modes: []api.ModeEdit{{ModeLabel: toAlert}}}}
+	r.journal = []policyhistory.Entry{{Time: r.now, Modes: []api.ModeEdit{{ModeLabel: toAlert}}}}
 	r.label("shop", map[string]string{"": "enforce", "db": "alert"})
 	r.object("shop/redis", "podSelector: {matchLabels: {app: redis}}, policyTypes: [Ingress]")
 	r.expect("shop/db lost mode enforce (now alert)")
@@ -359,7 +359,7 @@ func TestChangedLabelIsNamed(t *testing.T) {
 	r.expect()
 
 	// The earlier loss does not outlast its repair.
-	r.journal = []history.Entry{{Time: r.now, Modes: []api.ModeEdit{{ModeLabel: toAlert}}}}
+	r.journal = []policyhistory.Entry{{Time: r.now, Modes: []api.ModeEdit{{ModeLabel: toAlert}}}}
 	r.label("shop", map[string]string{"": "enforce", "db": "alert"})
 	r.expect()
 }
@@ -401,7 +401,7 @@ func TestRuleThatAllowsEverything(t *testing.T) {
 
 	text := "{apiVersion: bulkhead.dev/v1alpha1, kind: Policy, metadata: {name: open}, spec: {" + selectsDB + "ingress: [{}]}}"
 	name := api.PolicyName{Kind: policy.KindPolicy, Namespace: "shop", Name: "open"}
-	r.journal = []history.Entry{{Time: r.now, Policies: []api.PolicyText{{PolicyName: name, After: text}}}}
+	r.journal = []policyhistory.Entry{{Time: r.now, Policies: []api.PolicyText{{PolicyName: name, After: text}}}}
 	r.object("shop/open", selectsDB+"ingress: [{}]")
 	r.expect()
 }
@@ -421,7 +421,7 @@ func TestPluginDeclaresLoss(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			r := newCluster(t)
 			r.label("shop", nil)
-			r.journal = []history.Entry{{Time: r.now.Add(-tt.age), Modes: []api.ModeEdit{{ModeLabel: tt.edit, Before: "enforce"}}}}
+			r.journal = []policyhistory.Entry{{Time: r.now.Add(-tt.age), Modes: []api.ModeEdit{{ModeLabel: tt.edit, Before: "enforce"}}}}
 			r.expect(tt.want...)
 		})
 	}
@@ -430,7 +430,7 @@ func TestPluginDeclaresLoss(t *testing.T) {
 func TestRevertedCommandDeclaresNoLaterLoss(t *testing.T) {
 	r := newCluster(t)
 	r.label("shop", nil)
-	r.journal = []history.Entry{{Time: r.now, Modes: []api.ModeEdit{{ModeLabel: api.ModeLabel{Namespace: "shop"}, Before: "enforce"}}}}
+	r.journal = []policyhistory.Entry{{Time: r.now, Modes: []api.ModeEdit{{ModeLabel: api.ModeLabel{Namespace: "shop"}, Before: "enforce"}}}}
 	r.pass(5 * time.Second)
 	r.label("shop", enforce)
 	r.expect()
@@ -459,7 +459,7 @@ func TestPluginDeclaresDeletion(t *testing.T) {
 
 	// The plugin may write its entry late.
 	deletion := api.PolicyText{PolicyName: api.PolicyName{Kind: "GlobalPolicy", Name: "all"}, Before: closeAll}
-	r.journal = []history.Entry{{Time: r.now, Policies: []api.PolicyText{deletion}}}
+	r.journal = []policyhistory.Entry{{Time: r.now, Policies: []api.PolicyText{deletion}}}
 	r.expect()
 }
 

@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
-	"github.com/bulkhead-firewall/bulkhead/internal/model/history"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/policyhistory"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/store"
 )
 
@@ -44,7 +44,7 @@ func (st *State) auditPlan(ctx context.Context, p *Plan) *api.AuditEntry {
 		}
 	}
 	for _, m := range g.Modes {
-		name, before, after := history.Describe(m)
+		name, before, after := policyhistory.Describe(m)
 		e.Changes = append(e.Changes, api.AuditChange{Name: name, Before: before, After: after})
 	}
 	return e

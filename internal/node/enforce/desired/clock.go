@@ -7,7 +7,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/gossip"
-	"github.com/bulkhead-firewall/bulkhead/internal/model/history"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/policyhistory"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/store"
 )
@@ -32,12 +32,12 @@ type expiryClock struct {
 
 // clockAnchor is a stored reading of a trusted clock.
 type clockAnchor struct {
-	At         history.Moment `json:"at"`
-	Generation uint64         `json:"generation"` // the newest one then
+	At         policyhistory.Moment `json:"at"`
+	Generation uint64               `json:"generation"` // the newest one then
 }
 
 // keptTime reports whether the clock has not fallen behind since the anchor. That is unknown after a reboot.
-func (a *clockAnchor) keptTime(now history.Moment) bool {
+func (a *clockAnchor) keptTime(now policyhistory.Moment) bool {
 	if a == nil || a.At.Boot != now.Boot {
 		return false
 	}

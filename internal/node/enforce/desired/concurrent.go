@@ -10,8 +10,8 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/alert"
 	"github.com/bulkhead-firewall/bulkhead/gossip"
-	"github.com/bulkhead-firewall/bulkhead/internal/model/history"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/impact"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/policyhistory"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/store"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/policytext"
@@ -279,8 +279,8 @@ func (st *State) remedy(w lostWrite) string {
 		}
 	}
 
-	replaces := func(c history.PolicyChange) bool { return c.Slot == w.winner.Key }
-	g, _ := st.history().Latest(func(g *history.Generation) bool { return slices.ContainsFunc(g.Changes, replaces) })
+	replaces := func(c policyhistory.PolicyChange) bool { return c.Slot == w.winner.Key }
+	g, _ := st.history().Latest(func(g *policyhistory.Generation) bool { return slices.ContainsFunc(g.Changes, replaces) })
 	if g == nil || g.Cause != CauseCluster {
 		return "apply it again; see: bulkhead policy history"
 	}

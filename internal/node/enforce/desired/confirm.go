@@ -11,14 +11,14 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/gossip"
-	"github.com/bulkhead-firewall/bulkhead/internal/model/history"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/policyhistory"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/store"
 )
 
 // moment returns the wall clock and the time since boot.
-func (st *State) moment() history.Moment {
-	m := history.Moment{Wall: st.now()}
+func (st *State) moment() policyhistory.Moment {
+	m := policyhistory.Moment{Wall: st.now()}
 	var ts unix.Timespec
 	if id := store.BootID(); id != "" && unix.ClockGettime(unix.CLOCK_BOOTTIME, &ts) == nil {
 		m.Boot = id
@@ -40,7 +40,7 @@ func (st *State) Confirm(ctx context.Context, r api.ConfirmRequest) (api.Pending
 	}
 	c := store.Change{
 		Pending: new(*store.Pending), // a pointer to nil deletes the stored one
-		Settled: map[uint64]string{row.Generation: history.StateConfirmed},
+		Settled: map[uint64]string{row.Generation: policyhistory.StateConfirmed},
 		Audit:   st.audit.Entry(ctx, "confirm"),
 	}
 	c.Audit.Generation = row.Generation
@@ -55,10 +55,10 @@ func (st *State) Confirm(ctx context.Context, r api.ConfirmRequest) (api.Pending
 // planDecline reverts the pending change.
 func (st *State) planDecline(pending *store.Pending, cause string) (*Plan, error) {
 	p := st.newPlan(fmt.Sprintf("%s: generation %d", cause, pending.Generation))
-	p.Reverted = []history.Identity{st.Identify(pending.Generation)}
+	p.Reverted = []policyhistory.Identity{st.Identify(pending.Generation)}
 	p.Result.Undone = pending.Generation
 	p.Change.Pending = new(*store.Pending) // a pointer to nil deletes the stored one
-	p.Change.Settled = map[uint64]string{pending.Generation: history.StateRolledBack}
+	p.Change.Settled = map[uint64]string{pending.Generation: policyhistory.StateRolledBack}
 	return p, st.history().Decline(&p.Plan, pending.Generation)
 }
 
@@ -74,7 +74,7 @@ func (st *State) undo(pending *store.Pending) {
 	switch {
 	case err == nil:
 		st.health.Warn("confirm", "")
-		st.log.Warn("undone", "generation", pending.Generation, "reason", history.CauseDeadline)
+		st.log.Warn("undone", "generation", pending.Generation, "reason", policyhistory.CauseDeadline)
 	case st.undone != nil:
 		st.health.Warn("confirm",
 			fmt.Sprintf("generation %d was not confirmed; it is undone, which is not stored yet: %v", pending.Generation, err))
@@ -88,7 +88,7 @@ func (st *State) tryUndo(pending *store.Pending) error {
 	if st.undone != nil {
 		return st.storeUndone()
 	}
-	p, err := st.planDecline(pending, history.CauseDeadline)
+	p, err := st.planDecline(pending, policyhistory.CauseDeadline)
 	if err == nil {
 		err = p.finish()
 	}

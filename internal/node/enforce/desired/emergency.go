@@ -7,7 +7,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/directory"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/apirow"
-	"github.com/bulkhead-firewall/bulkhead/internal/model/history"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/policyhistory"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/resolve"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/store"
@@ -85,7 +85,7 @@ func (st *State) planLift() (*Plan, error) {
 	for s := range p.Modes.Own {
 		delete(modes, s.String()) // a mode that was set after the switch stays
 	}
-	_, err = st.history().Restore(&p.Plan, &history.Past{Modes: modes})
+	_, err = st.history().Restore(&p.Plan, &policyhistory.Past{Modes: modes})
 	return p, err
 }
 

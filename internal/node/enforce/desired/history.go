@@ -7,10 +7,10 @@ import (
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
-	"github.com/bulkhead-firewall/bulkhead/internal/model/history"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/policyhistory"
 )
 
-func (st *State) history() history.Log { return history.Log{Storage: st.store} }
+func (st *State) history() policyhistory.Log { return policyhistory.Log{Storage: st.store} }
 
 // History lists the generations that are kept, newest first. [api.WithNamespace] limits them.
 func (st *State) History(ctx context.Context, limit int) ([]api.Generation, error) {
@@ -33,7 +33,7 @@ func (st *State) planRollback(r api.ApplyRequest) (*Plan, error) {
 		return nil, err
 	}
 	if pending != nil {
-		return st.planDecline(pending, history.CauseDeclined)
+		return st.planDecline(pending, policyhistory.CauseDeclined)
 	}
 	if r.Generation != nil {
 		if err := st.history().CheckSeparate(*r.Generation, true); err != nil {
@@ -45,7 +45,7 @@ func (st *State) planRollback(r api.ApplyRequest) (*Plan, error) {
 	if err != nil {
 		return nil, err
 	}
-	p.Cause = fmt.Sprintf("%s to %d", history.CauseRollback, past.Generation)
+	p.Cause = fmt.Sprintf("%s to %d", policyhistory.CauseRollback, past.Generation)
 	p.Reverted = past.Reverted
 	p.decides = past.Decides
 	inFiles, err := st.history().Restore(&p.Plan, past)

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/bulkhead-firewall/bulkhead/gossip"
-	"github.com/bulkhead-firewall/bulkhead/internal/model/history"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/policyhistory"
 )
 
 // ClassNumber is the class of the replicated keys that give a change the same number on every node. Its writer takes the
@@ -22,7 +22,7 @@ var (
 )
 
 // maxNumber limits the numbers that are accepted from other nodes.
-const maxNumber = history.FirstObjectChange / 2
+const maxNumber = policyhistory.FirstObjectChange / 2
 
 // numbering is the value of a key of ClassNumber.
 type numbering struct {
@@ -49,7 +49,7 @@ func (st *State) highestNumber() uint64 {
 }
 
 // assignNumber numbers the generation of a plan.
-func (st *State) assignNumber(p *Plan, g *history.Generation) {
+func (st *State) assignNumber(p *Plan, g *policyhistory.Generation) {
 	own := st.Snapshot().Generation
 	latest := st.numbering(latestID)
 	if i := slices.IndexFunc(p.Records, func(rec gossip.Record) bool { return rec.ID() == latestID }); i >= 0 {

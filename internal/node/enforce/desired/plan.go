@@ -6,7 +6,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/gossip"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/change"
-	"github.com/bulkhead-firewall/bulkhead/internal/model/history"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/policyhistory"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/store"
 	"github.com/bulkhead-firewall/bulkhead/policy"
@@ -37,10 +37,10 @@ type Plan struct {
 	Remote  bool          // other nodes wrote it
 	who     string        // the names of those nodes
 
-	Reverted  []history.Identity // the changes that an undo or a rollback reverts
-	Reversal  *api.Reversal      // of an undo
-	requested bool               // by a client of the API
-	decides   bool               // review decisions depend on it, so it is a generation even if it changes nothing else
+	Reverted  []policyhistory.Identity // the changes that an undo or a rollback reverts
+	Reversal  *api.Reversal            // of an undo
+	requested bool                     // by a client of the API
+	decides   bool                     // review decisions depend on it, so it is a generation even if it changes nothing else
 
 	AutoPromote map[store.PolicyRef]uint64 // shadows to promote automatically, with the required number of connections
 	Orders      map[gossip.ID][]byte       // signed removals and modes, by replicated key

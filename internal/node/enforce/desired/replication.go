@@ -13,7 +13,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/gossip"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/change"
-	"github.com/bulkhead-firewall/bulkhead/internal/model/history"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/policyhistory"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/store"
 	"github.com/bulkhead-firewall/bulkhead/policy"
@@ -75,7 +75,7 @@ func (st *State) overlayFor(records []gossip.Record) func(*Modes) (*Modes, bool)
 }
 
 // CauseCluster is the cause of a generation that another node wrote.
-const CauseCluster = history.CauseCluster
+const CauseCluster = policyhistory.CauseCluster
 
 // CompareIDs orders replicated keys.
 func CompareIDs(a, b gossip.ID) int {

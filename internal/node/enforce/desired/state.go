@@ -22,7 +22,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/gossip"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/files/folder"
-	"github.com/bulkhead-firewall/bulkhead/internal/model/history"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/policyhistory"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/auditing"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/config"
@@ -72,7 +72,7 @@ type State struct {
 	lifted      atomic.Pointer[liftedModes]
 	unstored    atomic.Pointer[unstoredSwitch]
 
-	pending       *history.Confirmation
+	pending       *policyhistory.Confirmation
 	clock         expiryClock
 	expiryChecked atomic.Int64              // time of the last check for expired rules, in Unix nanoseconds
 	joined        atomic.Pointer[time.Time] // when this node joined its cluster, while it waits for a history
@@ -140,7 +140,7 @@ func New(e env.Env) *State {
 			"Time from a change of policies or modes until it is in the kernel for all workloads of this node."),
 	}
 	st.quarantines.init()
-	st.pending = history.NewConfirmation(st.moment)
+	st.pending = policyhistory.NewConfirmation(st.moment)
 	st.Signing = newSigning(st.cfg.Cluster, st.alertUnsigned)
 	none, _ := state.NewPolicies(map[store.PolicyRef]Policy{}, st.now()) // an empty set is always valid
 	st.current.Store(&Snapshot{Policies: none, Modes: st.newModes()})

@@ -2,12 +2,12 @@ package desired
 
 import (
 	"github.com/bulkhead-firewall/bulkhead/api"
-	"github.com/bulkhead-firewall/bulkhead/internal/model/history"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/policyhistory"
 )
 
 // planUndo reverts one generation. While a change awaits confirmation, only that one can be undone.
 func (st *State) planUndo(r api.ApplyRequest) (*Plan, error) {
-	if r.Change >= history.FirstObjectChange {
+	if r.Change >= policyhistory.FirstObjectChange {
 		return nil, api.Errorf(api.NotFound, "change %d is not a generation of this node; "+
 			"changes of Kubernetes objects are reverted by: kubectl bulkhead undo", r.Change)
 	}
@@ -21,7 +21,7 @@ func (st *State) planUndo(r api.ApplyRequest) (*Plan, error) {
 	if err := st.history().CheckSeparate(r.Change, false); err != nil {
 		return nil, err
 	}
-	var target *history.Target
+	var target *policyhistory.Target
 	if r.Change == 0 && r.Scope != "" {
 		target, err = st.history().LatestIn(r.Scope, st.Snapshot().At(st.index.View()))
 	} else {
@@ -34,10 +34,10 @@ func (st *State) planUndo(r api.ApplyRequest) (*Plan, error) {
 	var p *Plan
 	reversal := &api.Reversal{Change: target.Row()}
 	if pending != nil {
-		p, err = st.planDecline(pending, history.CauseDeclined)
+		p, err = st.planDecline(pending, policyhistory.CauseDeclined)
 	} else {
-		p = st.newPlan(history.UndoCause(target.Number))
-		p.Reverted = []history.Identity{target.Identity()}
+		p = st.newPlan(policyhistory.UndoCause(target.Number))
+		p.Reverted = []policyhistory.Identity{target.Identity()}
 		p.Result.Undone = target.Number
 		reversal.Edits, err = target.Undo(&p.Plan)
 	}
@@ -46,4 +46,4 @@ func (st *State) planUndo(r api.ApplyRequest) (*Plan, error) {
 }
 
 // Identify returns the identity of a change, which is zero if the change is not known.
-func (st *State) Identify(n uint64) history.Identity { return st.history().Identify(n) }
+func (st *State) Identify(n uint64) policyhistory.Identity { return st.history().Identify(n) }

@@ -8,7 +8,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/flow"
-	"github.com/bulkhead-firewall/bulkhead/internal/model/history"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/policyhistory"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/desired"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/store"
 	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
@@ -27,7 +27,7 @@ type hits struct {
 
 // textSum hashes a text including surrounding whitespace, as stored counters require.
 func textSum(text string) string {
-	sum := history.ExactHashOf(text)
+	sum := policyhistory.ExactHashOf(text)
 	return hex.EncodeToString(sum[:])
 }
 

@@ -10,7 +10,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
-	changes "github.com/bulkhead-firewall/bulkhead/internal/model/history"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/policyhistory"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/desired"
 	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
@@ -25,7 +25,7 @@ import (
 // revertedChanges has the changes that were reverted since the last review.
 type revertedChanges struct {
 	mu   sync.Mutex
-	list []changes.Identity
+	list []policyhistory.Identity
 }
 
 func (r *revertedChanges) add(list ...changes.Identity) {
@@ -34,7 +34,7 @@ func (r *revertedChanges) add(list ...changes.Identity) {
 	r.list = append(r.list, list...)
 }
 
-func (r *revertedChanges) take() (list []changes.Identity) {
+func (r *revertedChanges) take() (list []policyhistory.Identity) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	list, r.list = r.list, nil
@@ -79,7 +79,7 @@ func (ob *Observer) objectsReverted(ctx context.Context, change uint64) error {
 }
 
 // withdraw withdraws the decisions of reverted changes, and those whose rules the policies have lost since previous.
-func (ob *Observer) withdraw(previous *desired.Policies, reverted []changes.Identity) {
+func (ob *Observer) withdraw(previous *desired.Policies, reverted []policyhistory.Identity) {
 	for _, change := range reverted {
 		ob.setup.WithdrawPrograms(change.ID)
 	}
@@ -106,12 +106,12 @@ func (ob *Observer) withdraw(previous *desired.Policies, reverted []changes.Iden
 type reversal struct {
 	before, after *state.State // without the rules that expire
 	previous      *desired.Policies
-	reverted      []changes.Identity
+	reverted      []policyhistory.Identity
 
 	accepting map[string]bool // the namespaces in which a policy with accepted permissions has changed
 }
 
-func newReversal(current *state.State, previous *desired.Policies, reverted []changes.Identity) *reversal {
+func newReversal(current *state.State, previous *desired.Policies, reverted []policyhistory.Identity) *reversal {
 	r := &reversal{after: current.Permanent(), previous: previous, reverted: reverted, accepting: map[string]bool{}}
 	r.before = current.With(previous, current.Modes).Permanent()
 	for _, x := range state.DiffPolicies(previous.ByRef, current.Policies.ByRef) {
@@ -192,7 +192,7 @@ func lostRule(was, is policy.SideDecision) bool {
 // lostItsChange reports whether an undecided edge passed only under a change that is gone. A change cannot record a
 // decision on a call that happens only afterwards, so the time of the change or the reason of its rule stands for one.
 func (r *reversal) lostItsChange(e *flow.Edge) bool {
-	beganAfter := slices.ContainsFunc(r.reverted, func(c changes.Identity) bool { return !e.First.Before(c.Time) })
+	beganAfter := slices.ContainsFunc(r.reverted, func(c policyhistory.Identity) bool { return !e.First.Before(c.Time) })
 	if !beganAfter && !r.accepting[e.Client.Service.Namespace] && !r.accepting[e.Server.Service.Namespace] {
 		return false
 	}

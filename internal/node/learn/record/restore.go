@@ -8,7 +8,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/identity"
-	"github.com/bulkhead-firewall/bulkhead/internal/model/history"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/policyhistory"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/desired"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/learn/record/rowfile"
@@ -50,7 +50,7 @@ func (r *Recorder) recordRestore(stored transition, checkpoint time.Time) bool {
 		if !complete || !c.Time.After(checkpoint) {
 			break
 		}
-		if c.Number < history.FirstObjectChange { // the Kubernetes API is not part of the backup
+		if c.Number < policyhistory.FirstObjectChange { // the Kubernetes API is not part of the backup
 			later = append(later, c)
 		}
 	}
@@ -84,7 +84,7 @@ func replay(s *desired.Snapshot, changes []api.RecordedChange) (after *desired.S
 				modes = modes.Lifted()
 			case e.Kind == api.EditMode:
 				service := identity.Service{Namespace: e.Namespace, Name: e.Name}
-				modes = modes.Rewrite(map[identity.Service]*policy.Mode{service: history.LabelMode(e.After)})
+				modes = modes.Rewrite(map[identity.Service]*policy.Mode{service: policyhistory.LabelMode(e.After)})
 			case e.What == "removed":
 				delete(byRef, ref)
 			case e.What == "created" || e.What == "changed":

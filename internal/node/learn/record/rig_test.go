@@ -13,7 +13,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/files/downtime"
-	"github.com/bulkhead-firewall/bulkhead/internal/model/history"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/policyhistory"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/resolve"
 	"github.com/bulkhead-firewall/bulkhead/internal/node"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/dataplane"
@@ -193,7 +193,7 @@ func (r *rig) want(kind string, want ...string) {
 	}
 	for _, c := range all.Changes {
 		if c.Who = ""; kind == api.RecordChanges {
-			add(c.Time, c.Time, history.DescribeChange(c), "widens", len(c.Widened))
+			add(c.Time, c.Time, policyhistory.DescribeChange(c), "widens", len(c.Widened))
 		}
 	}
 	for _, p := range all.Protection {

@@ -8,7 +8,7 @@ import (
 
 	"go.etcd.io/bbolt"
 
-	"github.com/bulkhead-firewall/bulkhead/internal/model/history"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/policyhistory"
 )
 
 // maxExport limits an exported history, in bytes, so that it fits into one message between nodes.
@@ -80,7 +80,7 @@ func ExportHistory(s *Store, relevant func(*Generation) bool) (History, error) {
 func ReplaceHistory(s *Store, h History, atLeast uint64) (newest uint64, err error) {
 	exported := h.Generations[0].Number
 	newest = max(exported, atLeast)
-	if exported >= history.FirstObjectChange {
+	if exported >= policyhistory.FirstObjectChange {
 		return 0, fmt.Errorf("generation %d: not the number of a daemon's change", exported)
 	}
 	err = s.update("history", func(tx *bbolt.Tx) error {
@@ -130,7 +130,7 @@ func putForeign(tx *bbolt.Tx, h History, shift uint64) error {
 		if g.Undoes != 0 {
 			g.Undoes += shift
 		}
-		if g.State == history.StatePending { // only its own node can confirm it
+		if g.State == policyhistory.StatePending { // only its own node can confirm it
 			g.State = ""
 		}
 		if err := putGeneration(tx, &Change{Generation: &g, Texts: h.Texts}); err != nil {

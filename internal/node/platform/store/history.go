@@ -8,7 +8,7 @@ import (
 
 	"go.etcd.io/bbolt"
 
-	"github.com/bulkhead-firewall/bulkhead/internal/model/history"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/policyhistory"
 )
 
 const (
@@ -20,16 +20,16 @@ const (
 
 // The records of the history.
 type (
-	Hash         = history.Hash
-	Generation   = history.Generation
-	PolicyChange = history.PolicyChange
-	PolicyState  = history.PolicyState
-	ModeChange   = history.ModeChange
-	Pending      = history.Pending
+	Hash         = policyhistory.Hash
+	Generation   = policyhistory.Generation
+	PolicyChange = policyhistory.PolicyChange
+	PolicyState  = policyhistory.PolicyState
+	ModeChange   = policyhistory.ModeChange
+	Pending      = policyhistory.Pending
 )
 
-// HashOf is [history.HashOf].
-func HashOf(text string) Hash { return history.HashOf(text) }
+// HashOf is [policyhistory.HashOf].
+func HashOf(text string) Hash { return policyhistory.HashOf(text) }
 
 // referencedTexts lists the texts that a generation refers to.
 func referencedTexts(g *Generation) []Hash {

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
-	"github.com/bulkhead-firewall/bulkhead/internal/model/history"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/past"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/policyhistory"
 	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
 )
 
@@ -39,7 +39,7 @@ func (q *Service) GraphAt(ctx context.Context, at time.Time) (api.Graph, error) 
 // sameObjectsSince reports whether the history shows that no Kubernetes object has changed since a time.
 func (q *Service) sameObjectsSince(ctx context.Context, at time.Time) bool {
 	page, err := q.History.Read(ctx, api.RecordQuery{Kind: api.RecordChanges, Since: ordered.Earlier(at, q.Now())})
-	ofObjects := func(c api.RecordedChange) bool { return c.Number >= history.FirstObjectChange }
+	ofObjects := func(c api.RecordedChange) bool { return c.Number >= policyhistory.FirstObjectChange }
 	recorded := !at.Before(q.History.Progress().Began) // a node that has joined a cluster reports no gap before that
 	return err == nil && recorded && page.Next.IsZero() && len(page.Gaps) == 0 && !slices.ContainsFunc(page.Changes, ofObjects)
 }

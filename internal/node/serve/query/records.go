@@ -7,6 +7,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/history"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/policyhistory"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/fanout"
 	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
 )
@@ -140,6 +141,6 @@ func (q *Service) ObjectHistory(ctx context.Context) (api.ObjectHistory, error) 
 	if err != nil {
 		q.Log.Warn("recorded changes not read", "err", err)
 	}
-	out = history.WithKept(history.WithRecorded(out, recorded.Changes), q.Kubernetes.KeptChanges())
+	out = policyhistory.WithKept(policyhistory.WithRecorded(out, recorded.Changes), q.Kubernetes.KeptChanges())
 	return q.Kubernetes.AgreeOnNumbers(out), nil
 }

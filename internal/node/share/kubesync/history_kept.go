@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
-	changelog "github.com/bulkhead-firewall/bulkhead/internal/model/history"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/policyhistory"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/ledger"
 )
 
@@ -38,7 +38,7 @@ func (h *history) keep(c api.ObjectChange, size int) {
 		c.Policies = slices.Clone(c.Policies)
 		for i, e := range c.Policies {
 			if e.Before != "" {
-				c.Policies[i].Before = changelog.OmittedText
+				c.Policies[i].Before = policyhistory.OmittedText
 			}
 		}
 	}

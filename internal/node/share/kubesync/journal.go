@@ -4,19 +4,19 @@ import (
 	"context"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
-	changes "github.com/bulkhead-firewall/bulkhead/internal/model/history"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/policyhistory"
 )
 
 // Journal returns the entries that the kubectl plugin has written in a namespace, newest first.
-func (k *API) Journal(ctx context.Context, namespace string) ([]changes.Entry, error) {
+func (k *API) Journal(ctx context.Context, namespace string) ([]policyhistory.Entry, error) {
 	var journal struct {
 		BinaryData map[string][]byte `json:"binaryData"`
 	}
-	switch err := k.Client().Get(ctx, "/api/v1/namespaces/"+namespace+"/configmaps/"+changes.JournalName, &journal); {
+	switch err := k.Client().Get(ctx, "/api/v1/namespaces/"+namespace+"/configmaps/"+policyhistory.JournalName, &journal); {
 	case api.HasCode(err, api.NotFound):
 		return nil, nil
 	case err != nil:
 		return nil, err
 	}
-	return changes.DecodeJournal(journal.BinaryData)
+	return policyhistory.DecodeJournal(journal.BinaryData)
 }

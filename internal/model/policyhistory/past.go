@@ -1,4 +1,4 @@
-package history
+package policyhistory
 
 import (
 	"cmp"
@@ -107,7 +107,7 @@ func (l Log) At(at time.Time) (*Past, error) {
 	if g != nil {
 		return l.After(g.Number)
 	}
-	// Every stored generation is later, so revert all of them. Warn that older history is missing, unless this leads back to
+	// Every stored generation is later, so revert all of them. Warn that older policy history is missing, unless this leads back to
 	// generation 0, the initial state.
 	past, err := l.After(beforeOldest)
 	if err == nil && beforeOldest > 0 {

@@ -1,4 +1,4 @@
-package history
+package policyhistory
 
 import (
 	"bytes"
@@ -56,7 +56,7 @@ type Entry struct {
 	Overrides map[string]string `json:"overrides,omitempty"` // the modes set by command that it removed, by service
 	Replaced  []api.ModeEdit    `json:"replaced,omitempty"`  // the modes of services that a lower mode of their namespace has replaced
 
-	// These identify its parts in the history of a daemon.
+	// These identify its parts in the policy history of a daemon.
 	Steps       []api.PolicyText `json:"steps,omitempty"`       // all writes of policies, if some had intermediate versions
 	Generations []uint64         `json:"generations,omitempty"` // in which it changed modes set by command
 }
@@ -97,7 +97,7 @@ func (e *Entry) Namespaces() (out []string) {
 	return slices.Compact(out)
 }
 
-// OfEntries returns the history of entries, which are sorted newest first. An undo without a number considers only
+// OfEntries returns the policy history of entries, which are sorted newest first. An undo without a number considers only
 // those for which own returns true. The changes and modes of each generation are in the order of its entry.
 func OfEntries(entries []Entry, own func(Entry) bool) Log {
 	m := &Memory{texts: map[Hash]string{}}

@@ -1,8 +1,8 @@
-// Package history lists, rolls back and confirms changes. The daemon uses it for the generations in its store, and the
+// Package policyhistory lists, rolls back and confirms changes. The daemon uses it for the generations in its store, and the
 // kubectl plugin for the changes of Kubernetes objects; only their [Storage] differs. The package does no I/O of its own.
 //
 // Daemons may not write Kubernetes objects, so the plugin reverts the changes to them.
-package history
+package policyhistory
 
 import (
 	"cmp"

@@ -1,4 +1,4 @@
-package history
+package policyhistory
 
 import (
 	"cmp"
@@ -11,7 +11,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// FirstObjectChange tells which history a number belongs to. The generations of a daemon are numbered below it. Changes
+// FirstObjectChange tells which list of changes a number belongs to. The generations of a daemon are numbered below it. Changes
 // of Kubernetes objects are numbered by their Unix time, which is above it.
 const FirstObjectChange = 1_000_000_000
 
@@ -173,10 +173,10 @@ func (l Log) Request(past *Past) (api.ApplyRequest, error) {
 
 // GenerationIsLatest reports whether a rollback without a number should revert a generation of the daemon instead of a
 // change of Kubernetes objects. own lists the daemon's generations, newest first. A pending generation always wins. If no
-// change of objects is recorded, the generation must not be older than their history, because objects may have changed
-// before that history began.
+// change of objects is recorded, the generation must not be older than the object history, because objects may have changed
+// before the object history began.
 func GenerationIsLatest(own []api.Generation, objects Log) bool {
-	last, _ := objects.List(1) // cannot fail: this history is in memory
+	last, _ := objects.List(1) // cannot fail: the object history is in memory
 	switch {
 	case len(own) == 0:
 		return false

@@ -1,4 +1,4 @@
-package history
+package policyhistory
 
 import (
 	"maps"
@@ -27,7 +27,7 @@ func (l Log) CheckSeparate(n uint64, onlyState bool) error {
 		"run this command on %s, or revert all of them: bulkhead policy rollback %d", first, g.Number, quote.Text(g.Who), first-1)
 }
 
-// Parts returns the replicated changes that a generation combines, from the history of another node, newest first. It
+// Parts returns the replicated changes that a generation combines, from the policy history of another node, newest first. It
 // returns nil unless they together have the effect of g.
 func (g *Generation) Parts(other []Generation) (parts []Generation) {
 	for _, x := range other {

@@ -1,4 +1,4 @@
-package history
+package policyhistory
 
 import (
 	"github.com/bulkhead-firewall/bulkhead/api"
@@ -9,10 +9,10 @@ import (
 // CauseCluster is the cause of a generation that another node wrote.
 const CauseCluster = "cluster"
 
-// ErrNothingToUndo means that the history has no change of a user that is still in effect.
+// ErrNothingToUndo means that the policy history has no change of a user that is still in effect.
 var ErrNothingToUndo = api.Errorf(api.NotFound, "there is no change left to undo; see: bulkhead policy history")
 
-// Unknown returns the error for a number that the history lacks.
+// Unknown returns the error for a number that the policy history lacks.
 func Unknown(n uint64) error {
 	return api.Errorf(api.NotFound, "change %s is not known, or not kept any more; see: bulkhead policy history", command.ChangeName(n))
 }
@@ -27,7 +27,7 @@ type Target struct {
 }
 
 // Target returns change n. If n is 0, it returns the latest change that a user requested and that is neither an undo
-// nor undone, so that repeated undos walk back through the history.
+// nor undone, so that repeated undos walk back through the policy history.
 func (l Log) Target(n uint64) (*Target, error) {
 	return l.target(n, func(*Generation) bool { return true })
 }
@@ -71,7 +71,7 @@ func (l Log) target(n uint64, wanted func(*Generation) bool) (*Target, error) {
 func (t *Target) Row() api.Generation { return row(&t.Generation) }
 
 // conflict returns the error for a policy or mode that a later change prevents from being reverted. by is nil if that
-// change is not in the history.
+// change is not in the policy history.
 func (t *Target) conflict(subject string, by *Generation) error {
 	if by == nil {
 		return api.Errorf(api.Conflict, "change %s conflicts with a later edit of %s by another tool; nothing was changed; "+

@@ -1,4 +1,4 @@
-package history
+package policyhistory
 
 import (
 	"github.com/bulkhead-firewall/bulkhead/api"
@@ -12,11 +12,11 @@ type Storage interface {
 	Texts([]Hash) (map[Hash]string, error)
 }
 
-// Log is a history.
+// Log is a policy history.
 type Log struct {
 	Storage
-	// Since is 0 for a daemon's history, whose generations are counted from 1. In the history of Kubernetes objects
-	// the numbers are Unix times, and Since is the time from which the history is complete.
+	// Since is 0 for a daemon's policy history, whose generations are counted from 1. In the history of Kubernetes objects
+	// the numbers are Unix times, and Since is the time from which the policy history is complete.
 	Since uint64
 }
 
