@@ -86,7 +86,7 @@ type StoredInterface = store.Interface
 // StoredPolicy is a policy applied through the API. Its key, not its text, determines whether it is a shadow.
 type StoredPolicy = store.Policy
 
-// Change is one atomic update of policies, modes and their history.
+// Change is one atomic update of policies, modes and their policy history.
 type Change = store.Change
 
 // Hash is the SHA-256 of a policy's text without the blanks around it.

@@ -20,7 +20,7 @@ func (d *Daemon) VerifyAudit(ctx context.Context) (api.AuditReport, error) {
 
 // History lists the generations that are kept, newest first.
 func (d *Daemon) History(ctx context.Context, limit int) ([]api.Generation, error) {
-	return d.node.Desired.History(ctx, limit)
+	return d.node.Desired.PolicyHistory(ctx, limit)
 }
 
 // Generation returns one generation with its changes.

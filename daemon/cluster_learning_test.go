@@ -109,9 +109,9 @@ func TestClusterOutlivesItsNodes(t *testing.T) {
 	first.do(api.ApplyRequest{Files: []api.File{fixture.Allowing("cart", "web")}, Message: "older"})
 	first.do(api.ApplyRequest{Files: []api.File{fixture.Allowing("cart", "admin")}, Message: "newer"})
 	inherited := func(d *process) error {
-		history, err := d.client.History(ctx, 0)
-		if err != nil || len(history) != 2 || history[0].Message != "newer" {
-			return fmt.Errorf("history %+v, %v", history, err)
+		generations, err := d.client.History(ctx, 0)
+		if err != nil || len(generations) != 2 || generations[0].Message != "newer" {
+			return fmt.Errorf("history %+v, %v", generations, err)
 		}
 		text, err := d.client.Generate(ctx, "shop", "shop/db", "native")
 		if err != nil || !strings.Contains(text, "app: backup") {

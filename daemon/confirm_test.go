@@ -45,7 +45,7 @@ func (p *process) undone(when string, web, cart *pod) {
 	})
 }
 
-// state is what the history says of a generation.
+// state is what the policy history says of a generation.
 func (p *process) state(n uint64) string {
 	p.n.t.Helper()
 	g, err := p.client.Generation(ctx, n)
@@ -194,7 +194,7 @@ func TestConfirmOnFullDisk(t *testing.T) {
 	web, cart := n.pod("web-1"), n.pod("cart-1")
 	d.add(web, cart)
 	cart.serve(8080)
-	// The history keeps the text that goes: bbolt wants new pages for it, beside those that are free.
+	// The policy history keeps the text that goes: bbolt wants new pages for it, beside those that are free.
 	second := fixture.Allowing("cart", "nobody")
 	second.Data = strings.Repeat("# "+strings.Repeat("x", 100)+"\n", 2000) + second.Data
 	d.apply("enforce", fixture.Allowing("cart", "web"))

@@ -27,7 +27,7 @@ spec:
     from: [{pods: {namespaceSelector: {}, podSelector: {matchLabels: {app: bad}}}}]
 `
 
-// TestClusterWide: policies without a namespace live in files, in the API, as shadows, in the history and
+// TestClusterWide: policies without a namespace live in files, in the API, as shadows, in the policy history and
 // over restarts as others do.
 func TestClusterWide(t *testing.T) {
 	t.Parallel()

@@ -95,9 +95,9 @@ type LearningBackend interface {
 	ImportEdges(ctx context.Context, r api.ImportRequest) (api.ImportResult, error)
 }
 
-// historian is a Backend that can return the graph of an earlier time. It is separate because other programs implement
+// pastGraphReader is a Backend that can return the graph of an earlier time. It is separate because other programs implement
 // Backend.
-type historian interface {
+type pastGraphReader interface {
 	GraphAt(ctx context.Context, at time.Time) (api.Graph, error)
 }
 
@@ -132,8 +132,8 @@ type ruleChecker interface {
 	CheckRules(ctx context.Context) ([]api.RuleProblem, error)
 }
 
-// objectHistorian is a Backend that remembers changes in the Kubernetes API.
-type objectHistorian interface {
+// objectHistoryReader is a Backend that remembers changes in the Kubernetes API.
+type objectHistoryReader interface {
 	ObjectHistory(ctx context.Context) (api.ObjectHistory, error)
 }
 

@@ -79,7 +79,7 @@ func (s *Server) graphAt(ctx context.Context, known, recorded string) (api.Graph
 		return api.Graph{}, api.Errorf(api.BadRequest, "%s %q: want a time such as 2026-01-31T23:59:00Z", name, timestamp)
 	}
 
-	if b, ok := s.backend.(historian); ok && known != "" {
+	if b, ok := s.backend.(pastGraphReader); ok && known != "" {
 		return b.GraphAt(ctx, at)
 	}
 	if b, ok := s.backend.(graphRecorder); ok && recorded != "" {
@@ -161,7 +161,7 @@ func (s *Server) alerts(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-func (s *Server) history(w http.ResponseWriter, r *http.Request) {
+func (s *Server) policyHistory(w http.ResponseWriter, r *http.Request) {
 	q := parseQuery(r, "generation", "limit", "namespace")
 	limit := q.count("limit")
 	if q.err != nil {

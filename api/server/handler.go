@@ -36,7 +36,7 @@ func (s *Server) routes() *http.ServeMux {
 	m.HandleFunc("DELETE "+api.PathPolicies, s.deletePolicy)
 	m.HandleFunc("GET "+api.PathGenerate, s.generate)
 	m.HandleFunc("POST "+api.PathPreview, serveJSON(s, b.Preview))
-	m.HandleFunc("GET "+api.PathHistory, s.history)
+	m.HandleFunc("GET "+api.PathHistory, s.policyHistory)
 	m.HandleFunc("POST "+api.PathConfirm, serveJSON(s, b.Confirm))
 	m.HandleFunc("GET "+api.PathModes, serveGet(s, b.Modes))
 	m.HandleFunc("PUT "+api.PathModes, serveJSON(s, b.SetMode))
@@ -70,7 +70,7 @@ func (s *Server) addOptionalRoutes(m *http.ServeMux) {
 	if b, ok := b.(ruleChecker); ok {
 		m.HandleFunc("GET "+api.PathRuleCheck, serveGet(s, b.CheckRules))
 	}
-	if b, ok := b.(objectHistorian); ok {
+	if b, ok := b.(objectHistoryReader); ok {
 		m.HandleFunc("GET "+api.PathObjectHistory, serveGet(s, b.ObjectHistory))
 	}
 	if b, ok := b.(recordReader); ok {

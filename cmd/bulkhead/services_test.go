@@ -55,7 +55,7 @@ func (b *liveBackend) Alerts(ctx context.Context, kind string, limit int) ([]jso
 }
 
 func (b *liveBackend) History(ctx context.Context, limit int) ([]api.Generation, error) {
-	return b.node.Desired.History(ctx, limit)
+	return b.node.Desired.PolicyHistory(ctx, limit)
 }
 
 func (b *liveBackend) Generation(ctx context.Context, n uint64) (api.Generation, error) {

@@ -176,7 +176,7 @@ func selectedLabels(p *api.Policy) map[string]string {
 }
 
 // CheckWithinNamespace refuses a change that reaches beyond the namespace or project of --namespace, other than at the
-// far end of one of its calls. It is for a daemon's own history, which has no namespaces.
+// far end of one of its calls. It is for a daemon's own policy history, which has no namespaces.
 func (env *Env) CheckWithinNamespace(p api.Preview, change string) error {
 	if env.Kube != nil || env.namespace == "" {
 		return nil

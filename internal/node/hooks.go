@@ -111,7 +111,7 @@ func (n *Node) connectChanges() {
 		Alerts: n.Alerting.OfKind, CloseAlert: n.Alerting.Close, Synced: n.Kubernetes.Synced, Journal: n.Kubernetes.Journal,
 		Terminating: n.Kubernetes.Terminating,
 		Changes: func(ctx context.Context) []api.ObjectChange {
-			return n.Kubernetes.AgreeOnNumbers(n.Kubernetes.History(ctx)).Changes
+			return n.Kubernetes.AgreeOnNumbers(n.Kubernetes.ObjectHistory(ctx)).Changes
 		},
 	})
 

@@ -95,15 +95,15 @@ func (r *renames) watch(nodes ...string) (verify func()) {
 			if err := streams[i].Stop(); err != nil {
 				r.t.Error(err)
 			}
-			r.verifyHistory(n)
+			r.verifyPolicyHistory(n)
 		}
 	}
 }
 
-func (r *renames) verifyHistory(node string) {
-	history, err := r.API(node).History(r.ctx, 0)
+func (r *renames) verifyPolicyHistory(node string) {
+	generations, err := r.API(node).History(r.ctx, 0)
 	must(r.t, err)
-	for _, g := range history {
+	for _, g := range generations {
 		if g.Number > r.first[node] && g.Created+g.Removed > 0 && (g.Created != r.policies || g.Removed != r.policies) {
 			r.t.Errorf("%s, generation %d: got %d created and %d removed policies, want %d of each",
 				node, g.Number, g.Created, g.Removed, r.policies)
@@ -179,5 +179,5 @@ func TestNodeReportsThatItIsBehind(t *testing.T) {
 	must(t, r.Heal())
 	awaitStatus(false, false)
 	r.await("n3")
-	r.verifyHistory("n3")
+	r.verifyPolicyHistory("n3")
 }

@@ -26,7 +26,7 @@ var limits = []struct{ dir, name, unit, what, then string }{
 	{"internal/model", "MaxPolicies", "", "policies and shadows of a node", "refused"},
 	{"internal/model", "MaxCopies", "", "CIDRs of [large groups](policy.md#address-groups) that the workloads of a node copy", "refused"},
 	{"internal/node", "maxGenerations", "", "generations of the policy history", "the oldest is removed"},
-	{"internal/node", "maxHistory", "bytes", "size of the policy history", "the oldest generation is removed"},
+	{"internal/node", "maxPolicyHistory", "bytes", "size of the policy history", "the oldest generation is removed"},
 	{"internal/node", "maxObjectChanges", "", "changes in the Kubernetes API that can be undone", "the oldest is forgotten"},
 	{"internal/node", "maxObjectHistoryBytes", "bytes", "size of those changes", "the oldest is forgotten"},
 	{"internal/node", "maxWorkloads", "", "workloads of a node", "a container does not start"},

@@ -162,7 +162,7 @@ func (s *apiServer) reset() {
 		}
 	}
 	for _, o := range s.list("v1", "ConfigMap") {
-		if metadataOf(o)["name"] == "bulkhead-changes" { // the plugin's history
+		if metadataOf(o)["name"] == "bulkhead-changes" { // the plugin's journal
 			s.remove(o)
 		}
 	}

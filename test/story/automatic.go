@@ -45,7 +45,7 @@ func (p *player) respond(args []string) {
 		}
 		t.after = matrix{} // it is observed again
 	})
-	p.history = nil // undo does not know which of these changes are the user's
+	p.undoable = nil // undo does not know which of these changes are the user's
 }
 
 // endResponse checks an active response, and its end. With keep, the user sets the mode enforce before that.

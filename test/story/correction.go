@@ -97,15 +97,15 @@ func (d difference) raisesMode() bool {
 	return d.subject == ofMode && slices.Index(order, got) > slices.Index(order, want)
 }
 
-// regroupsRows reports whether a history has another number of rows, for the same number of edits.
+// regroupsRows reports whether a policy history has another number of rows, for the same number of edits.
 func (d difference) regroupsRows() bool {
 	count := func(c typedCommand) (rows, edits int) {
-		var history []struct{ Created, Changed, Removed, Modes int }
-		_ = json.Unmarshal([]byte(c.stdout), &history) // other output has no rows
-		for _, row := range history {
+		var generations []struct{ Created, Changed, Removed, Modes int }
+		_ = json.Unmarshal([]byte(c.stdout), &generations) // other output has no rows
+		for _, row := range generations {
 			edits += row.Created + row.Changed + row.Removed + row.Modes
 		}
-		return len(history), edits
+		return len(generations), edits
 	}
 	formerRows, formerEdits := count(d.previous)
 	rows, edits := count(d.current)

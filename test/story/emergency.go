@@ -25,7 +25,7 @@ func (p *player) emergency(args []string) {
 	p.take(strings.Join(args, " "))
 	preview := p.run([]string{"mode", "--lift", "--dry-run"}, false).command
 	off := p.run([]string{"mode", "--lift"}, false)
-	p.history = nil // the switch is no change that undo reverts
+	p.undoable = nil // the switch is no change that undo reverts
 
 	p.checkLaw(2, func(k *checker) { k.liftListsBreaks(on, off, preview) })
 	p.checkLaw(3, func(k *checker) {
@@ -91,7 +91,7 @@ func (p *player) regretMode(args []string) {
 	on := p.run([]string{"mode", "--all", "learn"}, false)
 	p.run([]string{"mode", args[0], args[1]}, false)
 	lift := p.run([]string{"mode", "--lift"}, false).command.changes()
-	p.history = nil // the modes from before the change are those under the switch
+	p.undoable = nil // the modes from before the change are those under the switch
 	if len(lift) != 1 {
 		must(fmt.Errorf("the lift reported the changes %v, want one", lift))
 	}

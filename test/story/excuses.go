@@ -27,7 +27,7 @@ func (p *player) excuse(t *turn) {
 		p.drop(func(c call) bool {
 			return c.server == t.moved && (p.byAddress[c] || !p.observed[c] && p.confirmed[c] == unknown)
 		})
-		p.history = nil
+		p.undoable = nil
 	case c == nil || !c.writes():
 	case c.decides():
 		p.excuseDecision(c)

@@ -21,7 +21,7 @@ type memory struct {
 	byAddress   map[call]bool      // calls to names that a command or a printed risk named by address, or by an alias's target (law 7)
 	deferred    map[call]answer    // what a command decided for an end that had no policy yet (law 9)
 	decidedBy   map[call]*command  // the command that last allowed or denied a call (law 9)
-	history     []*change          // those that are not undone, the latest last (law 3)
+	undoable    []*change          // those that are not undone, the latest last (law 3)
 	generations []*turn            // all commands that made a change, since a service was last forgotten (law 3)
 	tried       map[call]try       // all calls that were made (law 11)
 
@@ -74,7 +74,7 @@ func (m *memory) drop(matches func(call) bool) {
 func (m *memory) forget(id string) {
 	m.drop(func(c call) bool { return c.touches(id) })
 	maps.DeleteFunc(m.tried, func(c call, _ try) bool { return c.touches(id) })
-	m.history, m.generations = nil, nil
+	m.undoable, m.generations = nil, nil
 	delete(m.stoppedIn, id)
 }
 
@@ -88,7 +88,7 @@ func (p *player) remember(t *turn) {
 
 	c := t.command
 	if t.rewrites && c == nil {
-		p.history = nil
+		p.undoable = nil
 	}
 	if c == nil || !c.writes() {
 		return
@@ -246,11 +246,11 @@ func (p *player) rememberChange(t *turn) {
 
 	switch reverted := p.reverted(t); {
 	case p.partitioned, isUnnumbered:
-		p.history = nil
+		p.undoable = nil
 	case c.verb == "undo" && reverted != nil && len(reverted.numbers) > 1:
 		reverted.numbers = reverted.numbers[:len(reverted.numbers)-1]
 	case c.verb == "undo" && reverted != nil:
-		p.history = p.history[:len(p.history)-1]
+		p.undoable = p.undoable[:len(p.undoable)-1]
 		for _, x := range t.before.changed(t.after) {
 			if reverted.command.allows() && t.after.verdicts[x].passes == no {
 				p.undone[x] = true
@@ -258,19 +258,19 @@ func (p *player) rememberChange(t *turn) {
 		}
 	case c.verb == "undo" && c.code != 0:
 	case c.verb != "undo" && (len(numbers) > 0 || !t.before.same(t.after)):
-		p.history = append(p.history, &change{t, numbers})
+		p.undoable = append(p.undoable, &change{t, numbers})
 	case c.verb == "undo" || c.verb == "mode": // it is not known which changes are left
-		p.history = nil
+		p.undoable = nil
 	}
 }
 
 // reverted returns the latest change if a turn is its undo, and otherwise nil.
 func (p *player) reverted(t *turn) *change {
 	c := t.command
-	if c == nil || c.verb != "undo" || !c.writes() || c.code != 0 || len(p.history) == 0 {
+	if c == nil || c.verb != "undo" || !c.writes() || c.code != 0 || len(p.undoable) == 0 {
 		return nil
 	}
-	latest := p.history[len(p.history)-1]
+	latest := p.undoable[len(p.undoable)-1]
 	isNamed := len(latest.numbers) > 0 && c.Undone == latest.numbers[len(latest.numbers)-1]
 	isImplied := len(c.args) == 0 && (c.project() == "" || p.team)
 	if sameHost := latest.command.host == c.host; sameHost && (isNamed || isImplied) {

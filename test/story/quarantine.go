@@ -117,7 +117,7 @@ func (p *player) disturb(t *turn, q *isolation, what string) (restore func()) {
 		p.executeNoted("mode", "--all", "learn", "--yes")
 		return func() {
 			p.executeNoted("mode", "--lift", "--yes")
-			p.history = nil // the switch is no change that undo reverts
+			p.undoable = nil // the switch is no change that undo reverts
 		}
 	}
 	return func() {}

@@ -51,7 +51,7 @@ func (p *player) refuseUnused(args []string) {
 		refusal = p.execute(words...)
 		p.noteCommand(words, refusal)
 	})
-	p.history, p.generations = nil, nil // its JSON has no number for its change
+	p.undoable, p.generations = nil, nil // its JSON has no number for its change
 	p.checkLaw(9, func(k *checker) { k.require(t, "refusal-recorded", refusal.code == 0, "got %s", refusal.outcome()) })
 	if why := p.explain(x); why.verdict().allowed() == yes && !why.Ingress.Isolated {
 		p.checkOverride(t, x, "Allow", "keeps-open")

@@ -124,7 +124,7 @@ func (p *player) attendOnce(project, prefers string) *turn {
 	})
 
 	if u.answers > 0 && prefers != "" { // the numbers of its changes are not known
-		p.history, p.generations, p.changed = nil, nil, true
+		p.undoable, p.generations, p.changed = nil, nil, true
 		clear(p.blocked)
 		clear(p.stoppedIn)
 	}

@@ -30,7 +30,7 @@ func (p *player) wayOut(args []string) {
 	})
 
 	off := p.run([]string{"mode", "--lift"}, false)
-	p.history = nil // the switch is no change that undo reverts
+	p.undoable = nil // the switch is no change that undo reverts
 	p.checkLaw(3, func(k *checker) {
 		changed, modes := on.before.changed(off.after), on.before.changedModes(off.after)
 		k.require(off, "lift-restores", len(changed)+len(modes) == 0, "%v and the modes of %v are not as before the switch", changed, modes)

@@ -63,8 +63,8 @@ func TestEachWriteExplainsOneEdit(t *testing.T) {
 	}
 }
 
-// wantHistory requires the numbers of the newest rows, and returns those rows.
-func (c *cluster) wantHistory(want ...uint64) []api.Generation {
+// wantPolicyHistory requires the numbers of the newest rows, and returns those rows.
+func (c *cluster) wantPolicyHistory(want ...uint64) []api.Generation {
 	c.t.Helper()
 	list, err := c.client.History(c.t.Context(), len(want))
 	if err != nil || !slices.EqualFunc(list, want, func(g api.Generation, n uint64) bool { return g.Number == n }) {
@@ -76,10 +76,10 @@ func (c *cluster) wantHistory(want ...uint64) []api.Generation {
 // swap exchanges the rules of two policies. One is written twice, so a daemon sees two changes, whose numbers it returns.
 func (c *cluster) swap() (result api.ApplyResult, parts []uint64) {
 	c.t.Helper()
-	earlier := len(c.node.Kubernetes.History(c.t.Context()).Changes)
+	earlier := len(c.node.Kubernetes.ObjectHistory(c.t.Context()).Changes)
 	result = c.apply(api.ApplyRequest{Files: files(dbPolicy("x", "web", ""), dbPolicy("z", "api", "")), Message: "swap"})
 	c.awaitPolicies("x enforce kubernetes web", "z enforce kubernetes api")
-	changes := c.node.Kubernetes.History(c.t.Context()).Changes
+	changes := c.node.Kubernetes.ObjectHistory(c.t.Context()).Changes
 	for _, part := range changes[:len(changes)-earlier] {
 		parts = append(parts, part.Number)
 	}
@@ -106,7 +106,7 @@ func TestCommandIsOneChange(t *testing.T) {
 			result, parts := c.swap()
 
 			list, _ := c.client.History(t.Context(), 0)
-			if row := c.wantHistory(result.Change)[0]; len(list) != len(rows)+1 || row.Changed != 2 || !strings.HasSuffix(row.Message, "(swap)") {
+			if row := c.wantPolicyHistory(result.Change)[0]; len(list) != len(rows)+1 || row.Changed != 2 || !strings.HasSuffix(row.Message, "(swap)") {
 				t.Errorf("got %+v, want one more row, with two policies and the message", list)
 			}
 			c.apply(revert(result.Change, parts))
@@ -118,11 +118,11 @@ func TestCommandIsOneChange(t *testing.T) {
 func TestCauseOfCommand(t *testing.T) {
 	c := newCluster(t)
 	change := c.apply(api.ApplyRequest{Files: files(dbPolicy("a", "api", ""))}).Change
-	if row := c.wantHistory(change)[0]; row.Cause != "kubernetes" || row.Command != "apply" {
+	if row := c.wantPolicyHistory(change)[0]; row.Cause != "kubernetes" || row.Command != "apply" {
 		t.Errorf("got the row %+v, want the cause kubernetes and the command apply", row)
 	}
 
-	part := c.node.Kubernetes.History(t.Context()).Changes[0].Number
+	part := c.node.Kubernetes.ObjectHistory(t.Context()).Changes[0].Number
 	for number, want := range map[uint64]string{change: "apply", part: "kubernetes"} {
 		if g, err := c.client.Generation(t.Context(), number); err != nil || g.Cause != want || g.Command != "apply" {
 			t.Errorf("change %d: got %+v, %v; want the cause %s and the command apply", number, g, err, want)
@@ -138,7 +138,7 @@ func TestRollbackToACommand(t *testing.T) {
 	second := c.apply(api.ApplyRequest{Files: files(dbPolicy("b", "api", ""))}).Change
 	c.put(dbPolicy("b", "web", ""))
 	c.awaitPolicies("a enforce kubernetes api", "b enforce kubernetes web")
-	c.wantHistory(c.node.Kubernetes.History(t.Context()).Changes[0].Number, second, first)
+	c.wantPolicyHistory(c.node.Kubernetes.ObjectHistory(t.Context()).Changes[0].Number, second, first)
 
 	c.apply(api.ApplyRequest{Do: api.DoRollback, Generation: &first})
 	c.wantObjects(want)
@@ -152,11 +152,11 @@ func TestGenerationBelongsToItsCommand(t *testing.T) {
 		t.Fatal(err)
 	}
 	change := c.apply(api.ApplyRequest{Mode: "enforce", Services: db}).Change
-	c.wantHistory(change, own.Change)
+	c.wantPolicyHistory(change, own.Change)
 
 	undo := c.apply(undoing(own.Change + 1)) // it removed the mode that the node stored
 	c.wantObjects(before)
-	c.wantHistory(undo.Change, change, own.Change)
+	c.wantPolicyHistory(undo.Change, change, own.Change)
 }
 
 func TestCommandOfATeamIsOneChange(t *testing.T) {
@@ -169,7 +169,7 @@ func TestCommandOfATeamIsOneChange(t *testing.T) {
 		return 0
 	})
 	result, _ := c.swap()
-	c.wantHistory(result.Change)
+	c.wantPolicyHistory(result.Change)
 	c.apply(undoing(result.Change))
 	c.wantObjects(before)
 }

@@ -20,7 +20,7 @@ import (
 // Options describe the command that uses a Cluster.
 type Options struct {
 	DefaultNamespace func() string // returns the namespace for policies that name none; empty means "default"
-	Scope            func() string // returns the namespace that the history and rollbacks are limited to; empty means all
+	Scope            func() string // returns the namespace that the policy history and rollbacks are limited to; empty means all
 	OnlyNamespace    string        // if set, policies of other namespaces are rejected
 	DaemonNamespace  string        // the namespace of the daemons; empty means the chart's default
 	Warn             func(format string, args ...any)

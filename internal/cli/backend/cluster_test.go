@@ -60,11 +60,11 @@ func TestChangesBecomeObjects(t *testing.T) {
 				t.Errorf("the node stored generation %d", n)
 			}
 
-			history, err := c.client.History(t.Context(), 0)
-			if err != nil || len(history) == 0 {
-				t.Fatal(history, err)
+			policyHistory, err := c.client.History(t.Context(), 0)
+			if err != nil || len(policyHistory) == 0 {
+				t.Fatal(policyHistory, err)
 			}
-			start := history[len(history)-1].Number - 1
+			start := policyHistory[len(policyHistory)-1].Number - 1
 			c.apply(api.ApplyRequest{Do: api.DoRollback, Generation: &start})
 			if after := c.dump(); after != before {
 				t.Errorf("after the rollback:\n%s\nwant:\n%s", after, before)

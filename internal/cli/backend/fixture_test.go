@@ -119,11 +119,11 @@ func (c *cluster) RoundTrip(r *http.Request) (*http.Response, error) {
 			g, err := c.node.Desired.Generation(r.Context(), n)
 			return respond([]api.Generation{g}, err)
 		}
-		return respond(c.node.Desired.History(r.Context(), 0))
+		return respond(c.node.Desired.PolicyHistory(r.Context(), 0))
 	case "POST " + api.PathRecords:
 		return serve(r, q.Records)
 	case "GET " + api.PathObjectHistory:
-		return respond(c.node.Kubernetes.History(r.Context()), nil)
+		return respond(c.node.Kubernetes.ObjectHistory(r.Context()), nil)
 	}
 	return nil, api.Errorf(api.NotFound, "%s: not in this test", r.URL.Path)
 }

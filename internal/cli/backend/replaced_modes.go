@@ -190,7 +190,7 @@ func (b *Cluster) revertReplaced(ctx context.Context, p *plan, edits []api.ModeE
 
 // replacedBy returns the edits of replaced modes that some changes have made in a namespace, or in all if that is empty.
 // The newest is first. Only the journal has them.
-func (h *joinedHistory) replacedBy(numbers []uint64, namespace string) (edits []api.ModeEdit) {
+func (h *joinedObjectHistory) replacedBy(numbers []uint64, namespace string) (edits []api.ModeEdit) {
 	for _, c := range h.changes {
 		if c.command != nil && slices.Contains(numbers, c.Number) {
 			edits = append(edits, c.command.Replaced...)

@@ -98,7 +98,7 @@ func (b *Cluster) FullNumber(ctx context.Context, short string) (uint64, error) 
 
 // readableJournals returns the journals in which the user may have seen a number. It needs no daemon.
 func (b *Cluster) readableJournals(ctx context.Context) ([]*journal, error) {
-	// An administrator's history includes the changes of teams. Other users may not list those.
+	// An administrator's policy history includes the changes of teams. Other users may not list those.
 	var all struct{ Items []*journal }
 	named := url.Values{"fieldSelector": {"metadata.name=" + policyhistory.JournalName}}
 	_ = b.kube.Do(ctx, restclient.Request{Path: "/api/v1/configmaps", Query: named}, &all)

@@ -49,7 +49,7 @@ func (b *Cluster) RoundTrip(r *http.Request) (*http.Response, error) {
 		q := r.URL.Query()
 		if !q.Has("generation") {
 			limit, _ := strconv.Atoi(q.Get("limit"))
-			return respond(b.history(r.Context(), limit))
+			return respond(b.policyHistory(r.Context(), limit))
 		}
 		if number, _ := strconv.ParseUint(q.Get("generation"), 10, 64); number >= policyhistory.FirstObjectChange {
 			return respond(b.objectChange(r.Context(), number))

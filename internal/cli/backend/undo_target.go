@@ -40,7 +40,7 @@ func (b *Cluster) findJournal(ctx context.Context, matches func(policyhistory.En
 
 // findCommand returns the command that has a number, or a part of which a daemon has given that number. If there is none,
 // it returns the history of objects instead, unless the number is that of a generation.
-func (b *Cluster) findCommand(ctx context.Context, n uint64) (*cause, *joinedHistory, error) {
+func (b *Cluster) findCommand(ctx context.Context, n uint64) (*cause, *joinedObjectHistory, error) {
 	switch {
 	case n < policyhistory.FirstObjectChange:
 		g, _ := b.daemon.Generation(ctx, n) // the daemon reports an unknown one when it gets the request
@@ -60,7 +60,7 @@ func (b *Cluster) findCommand(ctx context.Context, n uint64) (*cause, *joinedHis
 		}
 	}
 
-	h, err := b.joinedHistory(ctx)
+	h, err := b.joinedObjectHistory(ctx)
 	if err != nil && n < policyhistory.FirstEntry {
 		return nil, nil, err
 	}
@@ -127,7 +127,7 @@ func (b *Cluster) generationIsLatest(ctx context.Context, j *journal) bool {
 }
 
 // observedTarget returns a change that another tool has made.
-func (b *Cluster) observedTarget(ctx context.Context, h *joinedHistory, n uint64) (*target, error) {
+func (b *Cluster) observedTarget(ctx context.Context, h *joinedObjectHistory, n uint64) (*target, error) {
 	if slices.ContainsFunc(h.seen.Earlier, func(c api.ObjectChange) bool { return c.Number == n }) {
 		return nil, api.Errorf(api.NotFound, "change %d cannot be undone, because the daemon has not followed all changes since; "+
 			"apply the earlier manifests", n)

@@ -71,7 +71,7 @@ func TestUndoOfAnotherTool(t *testing.T) {
 	c.awaitPolicies("db enforce kubernetes web")
 	c.wantRefusal(undoing(0), "no change left")
 
-	c.apply(undoing(c.node.Kubernetes.History(t.Context()).Changes[0].Number))
+	c.apply(undoing(c.node.Kubernetes.ObjectHistory(t.Context()).Changes[0].Number))
 	c.awaitPolicies("db enforce kubernetes api")
 }
 
@@ -98,8 +98,8 @@ func TestUndoWithdrawsDecisions(t *testing.T) {
 		t.Fatalf("got %+v, want the edge accepted", e.Decision)
 	}
 
-	// The number in the daemon's history names the same change.
-	result := c.apply(undoing(c.node.Kubernetes.History(t.Context()).Changes[0].Number))
+	// The number in the daemon's policy history names the same change.
+	result := c.apply(undoing(c.node.Kubernetes.ObjectHistory(t.Context()).Changes[0].Number))
 	if e, _ := c.node.Observer.Graph.Edge(key); result.Undone != change || e.Decision.Accepted {
 		t.Errorf("got %+v and %+v, want change %d undone and no decision", result, e.Decision, change)
 	}

@@ -47,7 +47,7 @@ func restrictedAmong(all []api.Policy) (out []restricted) {
 }
 
 // keepRestrictions adds a separate policy to a request for each restriction that protect has written and that its files
-// would remove. A field that a user wrote is the user's to remove, and only the history tells the two apart.
+// would remove. A field that a user wrote is the user's to remove, and only the policy history tells the two apart.
 func (a *app) keepRestrictions(ctx context.Context, r *api.ApplyRequest) error {
 	all, _ := a.RawClient().Policies(ctx) // the request reports why the daemon does not answer
 	candidates := restrictedAmong(all)
@@ -128,7 +128,7 @@ func (a *app) restrictingStep(ctx context.Context, x restricted, restriction per
 		return nil, err
 	}
 	has := func(text string) bool {
-		p, _ := policytext.Parse(text) // the history may have lost it
+		p, _ := policytext.Parse(text) // the policy history may have lost it
 		return p != nil && restriction.In(p)
 	}
 
@@ -151,7 +151,7 @@ func (a *app) restrictingStep(ctx context.Context, x restricted, restriction per
 		for _, c := range g.Changes {
 			shadow := removedShadow(c)
 			if shadow != nil && restriction.IsTriedBy(x.service, x.parsed, shadow) && !has(g.Changes[i].Before) {
-				before, _ := policytext.Parse(g.Changes[i].Before) // the history may have lost it
+				before, _ := policytext.Parse(g.Changes[i].Before) // the policy history may have lost it
 				return &permit.RestrictingStep{Shadow: shadow, Before: before}, nil
 			}
 		}
@@ -171,7 +171,7 @@ func removedShadow(c api.GenerationChange) *policy.Policy {
 	if c.What != "removed" {
 		return nil
 	}
-	p, _ := policytext.Parse(c.Before) // the history may have lost it
+	p, _ := policytext.Parse(c.Before) // the policy history may have lost it
 	if p == nil {
 		return nil
 	}

@@ -184,7 +184,7 @@ func (s *scene) editedList(old, name string) string {
 	return path
 }
 
-func TestMergedListOutlastsItsHistory(t *testing.T) {
+func TestMergedListOutlastsItsPolicyHistory(t *testing.T) {
 	s := newScrapedShop(t)
 	s.lookedUp = map[string][]string{"shop/db": {"updates.example"}}
 	dir := t.TempDir()

@@ -87,7 +87,7 @@ func (b backend) Generate(ctx context.Context, namespace, service, format string
 }
 
 func (b backend) History(ctx context.Context, limit int) ([]api.Generation, error) {
-	return b.Desired.History(ctx, limit)
+	return b.Desired.PolicyHistory(ctx, limit)
 }
 
 func (b backend) Apply(ctx context.Context, r api.ApplyRequest) (api.ApplyResult, error) {

@@ -10,7 +10,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
 )
 
-// title says in one sentence what some steps do. It is their prompt, and their entry in the history.
+// title says in one sentence what some steps do. It is their prompt, and their entry in the policy history.
 func (r *run) title(steps []*rollout.Step) string {
 	var joined []rollout.Step // one for each action
 	for _, step := range steps {

@@ -53,9 +53,9 @@ func TestUndoNamesUnappliedEdits(t *testing.T) {
 		s, dir := appliedFolder(t)
 		applied := t.TempDir()
 		s.check(os.CopyFS(applied, os.DirFS(dir)))
-		history, err := s.client.History(t.Context(), 1)
+		generations, err := s.client.History(t.Context(), 1)
 		s.check(err)
-		named := fmt.Sprint("undo ", history[0].Number)
+		named := fmt.Sprint("undo ", generations[0].Number)
 
 		s.inFolder(dir, edit, "wrote")
 		s.inFolder(dir, "undo", "edits that are not applied", "Policy shop/db", "!wrote", "bulkhead "+named+" --out")

@@ -52,7 +52,7 @@ func InNamespace(namespace string) Scope {
 	}
 }
 
-// Request adds an apply, a delete or a promotion to the plan. Rollbacks need a history, and the evidence for a
+// Request adds an apply, a delete or a promotion to the plan. Rollbacks need a policy history, and the evidence for a
 // promotion needs the nodes, so both are up to the caller. Errors are of type *api.Error.
 func (p *Plan) Request(r *api.ApplyRequest, o Options) error {
 	if err := p.editPolicies(r, &o); err != nil {

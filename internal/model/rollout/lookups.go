@@ -18,7 +18,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// Signature begins the message of each change that a step makes, by which the history tells it from a user's files.
+// Signature begins the message of each change that a step makes, by which the policy history tells it from a user's files.
 const Signature = "bulkhead protect"
 
 // PlanLookups plans the next step toward restricted DNS lookups for the enforced services of the run: a shadow with the

@@ -11,7 +11,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// AllServices is the name of [All] in requests, the history and replicated keys.
+// AllServices is the name of [All] in requests, the policy history and replicated keys.
 const AllServices = "*"
 
 // All is the key of the mode of all services. Its value learn is the emergency switch.

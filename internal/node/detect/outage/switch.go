@@ -16,7 +16,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// withoutDaemon is the origin of such a use of the switch in the audit log, and its message in the history.
+// withoutDaemon is the origin of such a use of the switch in the audit log, and its message in the policy history.
 const withoutDaemon = "without the daemon"
 
 // Open reads what happened while the daemon was down. Call it as soon as the daemon owns its socket.

@@ -109,7 +109,7 @@ func (st *State) CommitEvidence(collect func() map[string]*store.Evidence) error
 // returns how many workloads have applied it. The caller holds the change lock.
 func (st *State) commitAndApply(ctx context.Context, p *Plan) (synced int, err error) {
 	p.Planned = time.Now()
-	// Store an unstored change of the emergency switch first, so that it precedes this plan in the history. If that
+	// Store an unstored change of the emergency switch first, so that it precedes this plan in the policy history. If that
 	// fails, storeModes sets a warning in the status.
 	_ = st.storeModes(p.ModesBefore)
 	st.numberGeneration(ctx, p)

@@ -280,7 +280,7 @@ func (st *State) remedy(w lostWrite) string {
 	}
 
 	replaces := func(c policyhistory.PolicyChange) bool { return c.Slot == w.winner.Key }
-	g, _ := st.history().Latest(func(g *policyhistory.Generation) bool { return slices.ContainsFunc(g.Changes, replaces) })
+	g, _ := st.policyHistory().Latest(func(g *policyhistory.Generation) bool { return slices.ContainsFunc(g.Changes, replaces) })
 	if g == nil || g.Cause != CauseCluster {
 		return "apply it again; see: bulkhead policy history"
 	}

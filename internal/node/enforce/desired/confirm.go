@@ -34,7 +34,7 @@ func (st *State) PendingRow() *api.Pending { return st.pending.Row() }
 func (st *State) Confirm(ctx context.Context, r api.ConfirmRequest) (api.Pending, error) {
 	st.change.Lock()
 	defer st.change.Unlock()
-	row, err := st.pending.Confirmable(r.Generation, st.history())
+	row, err := st.pending.Confirmable(r.Generation, st.policyHistory())
 	if err != nil {
 		return row, err
 	}
@@ -59,7 +59,7 @@ func (st *State) planDecline(pending *store.Pending, cause string) (*Plan, error
 	p.Result.Undone = pending.Generation
 	p.Change.Pending = new(*store.Pending) // a pointer to nil deletes the stored one
 	p.Change.Settled = map[uint64]string{pending.Generation: policyhistory.StateRolledBack}
-	return p, st.history().Decline(&p.Plan, pending.Generation)
+	return p, st.policyHistory().Decline(&p.Plan, pending.Generation)
 }
 
 // undo reverts a change whose deadline has passed, in the whole cluster, even if the store cannot be written. The change

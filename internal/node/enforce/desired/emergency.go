@@ -57,15 +57,15 @@ func (st *State) ModesWithoutSwitch() *Modes {
 	return cached.lifted
 }
 
-// switchGeneration returns the generation that turned the emergency switch on, or nil if the history no longer has it.
+// switchGeneration returns the generation that turned the emergency switch on, or nil if the policy history no longer has it.
 func (st *State) switchGeneration() (*store.Generation, error) {
-	return st.history().Latest(func(g *store.Generation) bool {
+	return st.policyHistory().Latest(func(g *store.Generation) bool {
 		return slices.ContainsFunc(g.Modes, func(m store.ModeChange) bool { return m.Service == AllServices })
 	})
 }
 
 // planLift turns the emergency switch off, which uncovers the modes that were set before it. The switch of an earlier
-// release deleted those modes, so in that case they are restored from the history.
+// release deleted those modes, so in that case they are restored from the policy history.
 func (st *State) planLift() (*Plan, error) {
 	p := st.newPlan(causeLift)
 	if !p.Modes.Emergency() {
@@ -85,7 +85,7 @@ func (st *State) planLift() (*Plan, error) {
 	for s := range p.Modes.Own {
 		delete(modes, s.String()) // a mode that was set after the switch stays
 	}
-	_, err = st.history().Restore(&p.Plan, &policyhistory.Past{Modes: modes})
+	_, err = st.policyHistory().Restore(&p.Plan, &policyhistory.Past{Modes: modes})
 	return p, err
 }
 
@@ -108,15 +108,15 @@ func outlastingWarnings(p *Plan) []string {
 	return []string{"modes that were set under the switch stay: " + apirow.FirstNames(names) + "; see: bulkhead mode"}
 }
 
-// modesBeforeSwitch reads the modes from before the switch in the history. It adds warnings to p if some may be missing.
+// modesBeforeSwitch reads the modes from before the switch in the policy history. It adds warnings to p if some may be missing.
 func (st *State) modesBeforeSwitch(p *Plan) (map[string]*policy.Mode, error) {
-	switched, _ := st.switchGeneration() // a history that cannot be read must not keep the switch on
+	switched, _ := st.switchGeneration() // a policy history that cannot be read must not keep the switch on
 	if switched == nil {
 		p.Result.Warnings = append(p.Result.Warnings,
 			"the history no longer has the modes that commands set before the emergency switch; only declared modes apply")
 		return map[string]*policy.Mode{AllServices: nil}, nil
 	}
-	past, err := st.history().After(switched.Number - 1)
+	past, err := st.policyHistory().After(switched.Number - 1)
 	if err != nil {
 		return nil, err
 	}

@@ -10,7 +10,7 @@ import (
 
 // ClassNumber is the class of the replicated keys that give a change the same number on every node. Its writer takes the
 // next number that no node has used, and sends it with the change. Numbers that others have used for changes of their own
-// are missing from a node's history.
+// are missing from a node's policy history.
 //
 // Changes that are written concurrently get the same number, so a node lists the other one under the next. It then
 // announces that, and the following change has one number again. Earlier releases replicate these keys and ignore them.

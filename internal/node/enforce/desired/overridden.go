@@ -27,7 +27,7 @@ func (p *Plan) activateOverridden() {
 	}
 }
 
-// localChange returns the change as the node's history has it, where the activation of an API object is a removal.
+// localChange returns the change as the node's policy history has it, where the activation of an API object is a removal.
 func localChange(x state.PolicyChange) state.PolicyChange {
 	wasLocal := x.Before != nil && x.Before.From != store.SourceKubernetes
 	isObject := x.After != nil && x.After.From == store.SourceKubernetes

@@ -24,7 +24,7 @@ const (
 	CauseFiles    = "policyDir"
 )
 
-// maxFileNames limits the file names of a generation in the history.
+// maxFileNames limits the file names of a generation in the policy history.
 const maxFileNames = 20
 
 // Plan is a change of this node's state, with what is needed to store and replicate it.
@@ -101,7 +101,7 @@ func (p *Plan) finish() (err error) {
 	return err
 }
 
-// diffPolicies adds changed policies to the transaction, and returns the changes for the history.
+// diffPolicies adds changed policies to the transaction, and returns the changes for the policy history.
 func (p *Plan) diffPolicies() []store.PolicyChange {
 	c := &p.Change
 	c.Put = map[string]store.Policy{}
@@ -117,7 +117,7 @@ func (p *Plan) diffPolicies() []store.PolicyChange {
 		}
 		diff = localChange(diff)
 		if diff.IsOf(store.SourceKubernetes) {
-			continue // the API server has them, and its own history
+			continue // the API server has them, and the object history has their changes
 		}
 		stored := store.PolicyChange{Slot: key, Before: stateOf(diff.Before), After: stateOf(diff.After)}
 		changes = append(changes, stored)
@@ -144,7 +144,7 @@ func stateOf(p *Policy) *store.PolicyState {
 	return &store.PolicyState{Text: store.HashOf(p.Text), From: p.From, File: p.Source}
 }
 
-// diffModes adds changed modes to the transaction, and returns the changes for the history.
+// diffModes adds changed modes to the transaction, and returns the changes for the policy history.
 func (p *Plan) diffModes() []store.ModeChange {
 	var out []store.ModeChange
 	p.Change.Modes = map[string]*policy.Mode{}

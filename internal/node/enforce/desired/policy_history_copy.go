@@ -11,27 +11,27 @@ import (
 )
 
 // A node that joins receives all policies as one generation, so a rollback there would remove all of them. The node
-// therefore replaces its history with that of an older node. A history consists of changes that lead back from the
+// therefore replaces its policy history with that of an older node. A policy history consists of changes that lead back from the
 // current state, so both nodes must have the same current state.
 
-// HistoryRequest describes the node that asks for a history.
-type HistoryRequest struct {
+// PolicyHistoryRequest describes the node that asks for a policy history.
+type PolicyHistoryRequest struct {
 	State  store.Hash // of the replicated policies and modes
 	Joined time.Time
 }
 
-// WantHistory marks this node as a new member.
-func (st *State) WantHistory() {
+// WantPolicyHistory marks this node as a new member.
+func (st *State) WantPolicyHistory() {
 	now := st.now()
 	st.joined.Store(&now)
 }
 
-// HistoryWanted returns a request if this node is new and has neither adopted a history nor changed the
-// cluster's state itself. After such a change, or if the history cannot be read, the node stops counting as new.
-func (st *State) HistoryWanted() (HistoryRequest, bool) {
+// PolicyHistoryWanted returns a request if this node is new and has neither adopted a policy history nor changed the
+// cluster's state itself. After such a change, or if the policy history cannot be read, the node stops counting as new.
+func (st *State) PolicyHistoryWanted() (PolicyHistoryRequest, bool) {
 	joined := st.joined.Load()
 	if joined == nil {
-		return HistoryRequest{}, false
+		return PolicyHistoryRequest{}, false
 	}
 	changedItself := false
 	err := st.store.Generations(func(g store.Generation) bool {
@@ -40,9 +40,9 @@ func (st *State) HistoryWanted() (HistoryRequest, bool) {
 	})
 	if changedItself || err != nil {
 		st.joined.Store(nil)
-		return HistoryRequest{}, false
+		return PolicyHistoryRequest{}, false
 	}
-	return HistoryRequest{State: replicatedHash(st.Snapshot()), Joined: *joined}, true
+	return PolicyHistoryRequest{State: replicatedHash(st.Snapshot()), Joined: *joined}, true
 }
 
 // hasReplicatedChange reports whether a generation changes a mode or a policy of the API.
@@ -70,30 +70,30 @@ func replicatedHash(s *Snapshot) store.Hash {
 	return store.HashOf(strings.Join(lines, "\n"))
 }
 
-// ExportHistory returns this node's history if it fits the request and has changes from before that node joined.
+// ExportPolicyHistory returns this node's policy history if it fits the request and has changes from before that node joined.
 // Otherwise it is empty.
-func (st *State) ExportHistory(r HistoryRequest) (store.History, error) {
+func (st *State) ExportPolicyHistory(r PolicyHistoryRequest) (store.PolicyHistory, error) {
 	st.change.Lock()
 	defer st.change.Unlock()
 	if replicatedHash(st.Snapshot()) != r.State {
-		return store.History{}, nil
+		return store.PolicyHistory{}, nil
 	}
-	return store.ExportHistory(st.store, func(g *store.Generation) bool {
+	return store.ExportPolicyHistory(st.store, func(g *store.Generation) bool {
 		return g.Time.Before(r.Joined) && hasReplicatedChange(g)
 	})
 }
 
-// AdoptHistory replaces this node's history with the response to a request, unless the state has changed since.
-func (st *State) AdoptHistory(r HistoryRequest, h store.History) error {
+// AdoptPolicyHistory replaces this node's policy history with the response to a request, unless the state has changed since.
+func (st *State) AdoptPolicyHistory(r PolicyHistoryRequest, h store.PolicyHistory) error {
 	if len(h.Generations) == 0 {
 		return nil
 	}
 	st.change.Lock()
 	defer st.change.Unlock()
-	if now, wanted := st.HistoryWanted(); !wanted || now.State != r.State {
+	if now, wanted := st.PolicyHistoryWanted(); !wanted || now.State != r.State {
 		return nil
 	}
-	newest, err := store.ReplaceHistory(st.store, h, st.Snapshot().Generation)
+	newest, err := store.ReplacePolicyHistory(st.store, h, st.Snapshot().Generation)
 	if err != nil {
 		return err
 	}
@@ -107,16 +107,16 @@ func (st *State) AdoptHistory(r HistoryRequest, h store.History) error {
 func (st *State) LastCombined() uint64 { return st.combined.Load() }
 
 // PartsWanted returns a request if a generation combines several changes.
-func (st *State) PartsWanted() (HistoryRequest, bool) {
-	g, _ := st.history().Latest(func(g *store.Generation) bool { return g.Combines > 0 }) // AdoptParts would fail too
+func (st *State) PartsWanted() (PolicyHistoryRequest, bool) {
+	g, _ := st.policyHistory().Latest(func(g *store.Generation) bool { return g.Combines > 0 }) // AdoptParts would fail too
 	if g == nil {
-		return HistoryRequest{}, false
+		return PolicyHistoryRequest{}, false
 	}
-	return HistoryRequest{State: replicatedHash(st.Snapshot()), Joined: st.now()}, true
+	return PolicyHistoryRequest{State: replicatedHash(st.Snapshot()), Joined: st.now()}, true
 }
 
-// AdoptParts replaces the generations that combine several changes with those changes, where another node's history has them.
-func (st *State) AdoptParts(h store.History) error {
+// AdoptParts replaces the generations that combine several changes with those changes, where another node's policy history has them.
+func (st *State) AdoptParts(h store.PolicyHistory) error {
 	st.change.Lock()
 	defer st.change.Unlock()
 	var parts []store.Generation
@@ -132,5 +132,5 @@ func (st *State) AdoptParts(h store.History) error {
 	if err != nil || len(parts) == 0 {
 		return err
 	}
-	return store.PutParts(st.store, store.History{Generations: parts, Texts: h.Texts})
+	return store.PutParts(st.store, store.PolicyHistory{Generations: parts, Texts: h.Texts})
 }

@@ -10,7 +10,7 @@ func (st *State) Quarantine(id string, set *policy.Set) {
 	st.QuarantineBy(store.DaemonAuthor, id, set)
 }
 
-// QuarantineBy is like Quarantine, with the author for the history.
+// QuarantineBy is like Quarantine, with the author for the policy history.
 func (st *State) QuarantineBy(who, id string, set *policy.Set) {
 	st.swapQuarantines(who, func(s *Snapshot) { s.Quarantines = s.Quarantines.With(id, set) })
 }

@@ -75,7 +75,7 @@ type State struct {
 	pending       *policyhistory.Confirmation
 	clock         expiryClock
 	expiryChecked atomic.Int64              // time of the last check for expired rules, in Unix nanoseconds
-	joined        atomic.Pointer[time.Time] // when this node joined its cluster, while it waits for a history
+	joined        atomic.Pointer[time.Time] // when this node joined its cluster, while it waits for a policy history
 	combined      atomic.Uint64             // see LastCombined
 	dirLint       atomic.Pointer[policyDirLint]
 }

@@ -11,21 +11,21 @@ func (st *State) planUndo(r api.ApplyRequest) (*Plan, error) {
 		return nil, api.Errorf(api.NotFound, "change %d is not a generation of this node; "+
 			"changes of Kubernetes objects are reverted by: kubectl bulkhead undo", r.Change)
 	}
-	pending, err := st.pending.Declined(&r, st.history())
+	pending, err := st.pending.Declined(&r, st.policyHistory())
 	if err != nil {
 		return nil, err
 	}
 	if pending != nil {
 		r.Change = pending.Generation
 	}
-	if err := st.history().CheckSeparate(r.Change, false); err != nil {
+	if err := st.policyHistory().CheckSeparate(r.Change, false); err != nil {
 		return nil, err
 	}
 	var target *policyhistory.Target
 	if r.Change == 0 && r.Scope != "" {
-		target, err = st.history().LatestIn(r.Scope, st.Snapshot().At(st.index.View()))
+		target, err = st.policyHistory().LatestIn(r.Scope, st.Snapshot().At(st.index.View()))
 	} else {
-		target, err = st.history().Target(r.Change)
+		target, err = st.policyHistory().Target(r.Change)
 	}
 	if err != nil {
 		return nil, err
@@ -46,4 +46,4 @@ func (st *State) planUndo(r api.ApplyRequest) (*Plan, error) {
 }
 
 // Identify returns the identity of a change, which is zero if the change is not known.
-func (st *State) Identify(n uint64) policyhistory.Identity { return st.history().Identify(n) }
+func (st *State) Identify(n uint64) policyhistory.Identity { return st.policyHistory().Identify(n) }

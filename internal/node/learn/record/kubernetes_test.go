@@ -19,7 +19,7 @@ func TestChangesOfObjectsOutlastARestart(t *testing.T) {
 	// Only a watch event that follows the write soon has its author, so a slow machine may need several edits.
 	port := 0
 	wait.For(t, "a change with its field manager", func() error {
-		if h := n.Kubernetes.History(t.Context()); len(h.Changes) > 0 && h.Changes[0].Who == "argocd" {
+		if h := n.Kubernetes.ObjectHistory(t.Context()); len(h.Changes) > 0 && h.Changes[0].Who == "argocd" {
 			return nil
 		}
 		port++
@@ -33,7 +33,7 @@ spec: {podSelector: {}, ingress: [{ports: [{port: %d}]}]}
 `, time.Now().Format(time.RFC3339), port))
 		return fmt.Errorf("not after %d edits", port)
 	})
-	want := n.Kubernetes.History(t.Context()).Changes[0]
+	want := n.Kubernetes.ObjectHistory(t.Context()).Changes[0]
 	stop()
 	n.History.Stop()
 

@@ -8,7 +8,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// Change is one atomic update of policies, modes and their history.
+// Change is one atomic update of policies, modes and their policy history.
 type Change struct {
 	Put         map[string]Policy // by PolicyRef.StoreKey
 	Delete      []string
@@ -17,7 +17,7 @@ type Change struct {
 	Switch      *Switch                 // the emergency switch after a change of modes; nil leaves it unchanged
 	Files       map[string][]byte       // the files of the policy directory (see PutFiles); nil leaves them unchanged
 
-	Generation *Generation       // the entry for the history, or nil
+	Generation *Generation       // the entry for the policy history, or nil
 	Texts      map[Hash]string   // the policy texts that Generation refers to
 	Settled    map[uint64]string // the new states of earlier generations, by number
 	Pending    **Pending         // the change that awaits confirmation; nil leaves it unchanged, and a pointer to nil removes it

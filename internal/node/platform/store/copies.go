@@ -11,7 +11,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/model/policyhistory"
 )
 
-// maxExport limits an exported history, in bytes, so that it fits into one message between nodes.
+// maxExport limits an exported policy history, in bytes, so that it fits into one message between nodes.
 const maxExport = 8 << 20
 
 // bucketArchive holds the entries of package archive.
@@ -35,14 +35,14 @@ func Archive(s *Store) (map[string][]byte, error) {
 	return out, err
 }
 
-// History is consecutive generations, newest first, with the policy texts that they replaced.
-type History struct {
+// PolicyHistory is consecutive generations, newest first, with the policy texts that they replaced.
+type PolicyHistory struct {
 	Generations []Generation
 	Texts       map[Hash]string
 }
 
-// ExportHistory returns the newest generations within maxExport, or nothing if no generation is relevant.
-func ExportHistory(s *Store, relevant func(*Generation) bool) (History, error) {
+// ExportPolicyHistory returns the newest generations within maxExport, or nothing if no generation is relevant.
+func ExportPolicyHistory(s *Store, relevant func(*Generation) bool) (PolicyHistory, error) {
 	var all []Generation
 	anyRelevant := false
 	err := s.Generations(func(g Generation) bool {
@@ -51,16 +51,16 @@ func ExportHistory(s *Store, relevant func(*Generation) bool) (History, error) {
 		return true
 	})
 	if err != nil || !anyRelevant {
-		return History{}, err
+		return PolicyHistory{}, err
 	}
-	out := History{Texts: map[Hash]string{}}
+	out := PolicyHistory{Texts: map[Hash]string{}}
 	size := 0
 	for _, g := range all {
 		texts, err := s.Texts(referencedTexts(&g))
 		if err != nil {
 			return out, err
 		}
-		raw, err := json.Marshal(History{Generations: []Generation{g}, Texts: texts})
+		raw, err := json.Marshal(PolicyHistory{Generations: []Generation{g}, Texts: texts})
 		if err != nil {
 			return out, err
 		}
@@ -74,20 +74,20 @@ func ExportHistory(s *Store, relevant func(*Generation) bool) (History, error) {
 	return out, nil
 }
 
-// ReplaceHistory stores another node's non-empty history instead of this one's, and returns the newest number.
+// ReplacePolicyHistory stores another node's non-empty policy history instead of this one's, and returns the newest number.
 // The generations keep their numbers, unless the newest would then be lower than atLeast. In that case all are
 // renumbered.
-func ReplaceHistory(s *Store, h History, atLeast uint64) (newest uint64, err error) {
+func ReplacePolicyHistory(s *Store, h PolicyHistory, atLeast uint64) (newest uint64, err error) {
 	exported := h.Generations[0].Number
 	newest = max(exported, atLeast)
 	if exported >= policyhistory.FirstObjectChange {
 		return 0, fmt.Errorf("generation %d: not the number of a daemon's change", exported)
 	}
 	err = s.update("history", func(tx *bbolt.Tx) error {
-		if err := recreate(tx, bucketHistory, bucketTexts, bucketTextUses); err != nil {
+		if err := recreate(tx, bucketPolicyHistory, bucketTexts, bucketTextUses); err != nil {
 			return err
 		}
-		if err := tx.Bucket(bucketMeta).Delete(keyHistoryBytes); err != nil {
+		if err := tx.Bucket(bucketMeta).Delete(keyPolicyHistoryBytes); err != nil {
 			return err
 		}
 		return putForeign(tx, h, newest-exported)
@@ -96,9 +96,9 @@ func ReplaceHistory(s *Store, h History, atLeast uint64) (newest uint64, err err
 }
 
 // PutParts stores some generations of another node. They replace those with the same numbers.
-func PutParts(s *Store, h History) error {
+func PutParts(s *Store, h PolicyHistory) error {
 	return s.update("history", func(tx *bbolt.Tx) error {
-		own := openHistory(tx)
+		own := openPolicyHistory(tx)
 		for _, g := range h.Generations {
 			if raw := own.list.Get(numberKey(g.Number)); raw != nil {
 				if err := own.remove(g.Number, raw); err != nil {
@@ -106,7 +106,7 @@ func PutParts(s *Store, h History) error {
 				}
 			}
 		}
-		if err := tx.Bucket(bucketMeta).Put(keyHistoryBytes, numberKey(own.bytes)); err != nil {
+		if err := tx.Bucket(bucketMeta).Put(keyPolicyHistoryBytes, numberKey(own.bytes)); err != nil {
 			return err
 		}
 		return putForeign(tx, h, 0)
@@ -114,7 +114,7 @@ func PutParts(s *Store, h History) error {
 }
 
 // putForeign adds the generations of another node, with their numbers raised by shift.
-func putForeign(tx *bbolt.Tx, h History, shift uint64) error {
+func putForeign(tx *bbolt.Tx, h PolicyHistory, shift uint64) error {
 	badText := func(hash Hash) bool { return HashOf(h.Texts[hash]) != hash }
 	var previous uint64
 	for _, g := range slices.Backward(h.Generations) {

@@ -9,7 +9,7 @@ import (
 )
 
 // schema is the version of the store's contents. A store of a later version is set aside by Recover, and an earlier one
-// is migrated in one transaction. Version 2 added the history and shadows. Earlier releases must not open such a store,
+// is migrated in one transaction. Version 2 added the policy history and shadows. Earlier releases must not open such a store,
 // because they would enforce the shadows.
 const schema = 2
 

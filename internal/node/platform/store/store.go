@@ -37,27 +37,27 @@ const shareWait = 40 * time.Millisecond
 var ErrHeld = errors.New("held by another daemon")
 
 var (
-	bucketMeta      = []byte("meta")      // see the keys below
-	bucketWorkloads = []byte("workloads") // id → Workload
-	bucketPolicies  = []byte("policies")  // PolicyRef.StoreKey → Policy, those of the API
-	bucketModes     = []byte("modes")     // "namespace/name" of a service → mode
-	bucketFiles     = []byte("files")     // folder, then path → last good text of a watched file
-	bucketEdges     = []byte("edges")     // flow.Key.ID → edge
-	bucketBaseline  = []byte("baseline")  // flow.Key.ID → known edge
-	bucketHistory   = []byte("history")   // number as big-endian uint64 → Generation
-	bucketTexts     = []byte("texts")     // SHA-256 of a text → the text of a replaced policy; see history
-	bucketTextUses  = []byte("textUses")  // SHA-256 of a text → number of references from the history, uint64
-	bucketEvidence  = []byte("evidence")  // PolicyRef.StoreKey of a shadow → Evidence
+	bucketMeta          = []byte("meta")      // see the keys below
+	bucketWorkloads     = []byte("workloads") // id → Workload
+	bucketPolicies      = []byte("policies")  // PolicyRef.StoreKey → Policy, those of the API
+	bucketModes         = []byte("modes")     // "namespace/name" of a service → mode
+	bucketFiles         = []byte("files")     // folder, then path → last good text of a watched file
+	bucketEdges         = []byte("edges")     // flow.Key.ID → edge
+	bucketBaseline      = []byte("baseline")  // flow.Key.ID → known edge
+	bucketPolicyHistory = []byte("history")   // number as big-endian uint64 → Generation
+	bucketTexts         = []byte("texts")     // SHA-256 of a text → the text of a replaced policy; see policy_history.go
+	bucketTextUses      = []byte("textUses")  // SHA-256 of a text → number of references from the policy history, uint64
+	bucketEvidence      = []byte("evidence")  // PolicyRef.StoreKey of a shadow → Evidence
 
 	buckets = [][]byte{bucketMeta, bucketWorkloads, bucketPolicies, bucketModes, bucketFiles, bucketEdges, bucketBaseline,
-		bucketHistory, bucketTexts, bucketTextUses, bucketEvidence}
+		bucketPolicyHistory, bucketTexts, bucketTextUses, bucketEvidence}
 
-	keySchema        = []byte("schema")
-	keyDefaultMode   = []byte("defaultMode")
-	keyPending       = []byte("pending")      // Pending, if a change awaits confirmation
-	keyExpiryChecked = []byte("looked")       // text: the time up to which expired rules were reported
-	keyHistoryBytes  = []byte("historyBytes") // uint64: total bytes of the history and its texts
-	keyAudit         = []byte("audit")        // the newest line of the audit log
+	keySchema             = []byte("schema")
+	keyDefaultMode        = []byte("defaultMode")
+	keyPending            = []byte("pending")      // Pending, if a change awaits confirmation
+	keyExpiryChecked      = []byte("looked")       // text: the time up to which expired rules were reported
+	keyPolicyHistoryBytes = []byte("historyBytes") // uint64: total bytes of the policy history and its texts
+	keyAudit              = []byte("audit")        // the newest line of the audit log
 )
 
 // Store is the daemon's state on disk, a bbolt file that one process opens at a time. Every write is one transaction,

@@ -129,7 +129,7 @@ func (q *Service) Records(ctx context.Context, query api.RecordQuery) (out api.R
 
 // ObjectHistory returns the changes in the Kubernetes API: those that can be rolled back, and then the recorded earlier ones.
 func (q *Service) ObjectHistory(ctx context.Context) (api.ObjectHistory, error) {
-	out := q.Kubernetes.History(ctx)
+	out := q.Kubernetes.ObjectHistory(ctx)
 	if q.Kubernetes == nil {
 		return out, nil
 	}

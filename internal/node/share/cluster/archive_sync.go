@@ -17,7 +17,7 @@ import (
 )
 
 // Edges and policy history outlive the node that recorded them. Every node archives the edges of a node that
-// leaves, and a node that joins copies the archive, the ledger, the stopped services and the history from the others.
+// leaves, and a node that joins copies the archive, the ledger, the stopped services and the policy history from the others.
 
 const (
 	// archiveSyncEvery is the interval at which the archive is compared with a random node's. After a change of
@@ -139,20 +139,20 @@ func (c *Member) syncWith(ctx context.Context, node string) error {
 	if _, err := c.pullEdges(ctx, node, edgesRequest{Absent: c.absentOwners()}); err != nil {
 		return err
 	}
-	request, wanted := c.desired.HistoryWanted()
+	request, wanted := c.desired.PolicyHistoryWanted()
 	if !wanted {
 		request, wanted = c.desired.PartsWanted()
 	}
 	if !wanted {
 		return nil
 	}
-	history, err := c.calls.history.Ask(ctx, node, request)
+	policyHistory, err := c.calls.policyHistory.Ask(ctx, node, request)
 	if err != nil {
 		return err
 	}
-	return errors.Join(c.desired.AdoptHistory(request, history), c.desired.AdoptParts(history))
+	return errors.Join(c.desired.AdoptPolicyHistory(request, policyHistory), c.desired.AdoptParts(policyHistory))
 }
 
-func (c *Member) onHistory(_ context.Context, _ string, request desired.HistoryRequest) (store.History, error) {
-	return c.desired.ExportHistory(request)
+func (c *Member) onPolicyHistory(_ context.Context, _ string, request desired.PolicyHistoryRequest) (store.PolicyHistory, error) {
+	return c.desired.ExportPolicyHistory(request)
 }

@@ -11,14 +11,14 @@ import (
 
 // calls are the functions of the replication protocol. Their names and encodings are shared with earlier releases.
 type calls struct {
-	active   *fanout.Call[activeRequest, activeResponse]
-	position *fanout.Call[rpc.Raw, position]
-	peerSync *fanout.Call[syncRequest, rpc.Raw]
-	edges    *fanout.Call[edgesRequest, edgesResponse]
-	archive  *fanout.Call[rpc.Raw, rpc.Raw]
-	services *fanout.Call[rpc.Raw, pastServices]
-	offer    *fanout.Call[rpc.Raw, rpc.Raw]
-	history  *fanout.Call[desired.HistoryRequest, store.History]
+	active        *fanout.Call[activeRequest, activeResponse]
+	position      *fanout.Call[rpc.Raw, position]
+	peerSync      *fanout.Call[syncRequest, rpc.Raw]
+	edges         *fanout.Call[edgesRequest, edgesResponse]
+	archive       *fanout.Call[rpc.Raw, rpc.Raw]
+	services      *fanout.Call[rpc.Raw, pastServices]
+	offer         *fanout.Call[rpc.Raw, rpc.Raw]
+	policyHistory *fanout.Call[desired.PolicyHistoryRequest, store.PolicyHistory]
 }
 
 // compact encodes the frequent calls.
@@ -26,13 +26,13 @@ var compact = rpc.CBOR(cbor.DecOptions{MaxNestedLevels: 6, MaxArrayElements: 131
 
 func (c *Member) registerCalls() {
 	c.calls = calls{
-		active:   fanout.RegisterPlain(c.hub, "force", compact, c.onActive),
-		position: fanout.RegisterPlain(c.hub, "position", compact, c.onPosition),
-		peerSync: fanout.RegisterPlain(c.hub, "greet", compact, c.onPeerSync),
-		edges:    fanout.RegisterPlain(c.hub, "edges", rpc.JSON, c.onEdges),
-		archive:  fanout.RegisterPlain(c.hub, "archive", rpc.JSON, c.onArchive),
-		services: fanout.RegisterPlain(c.hub, "past-services", rpc.JSON, c.onServices),
-		offer:    fanout.RegisterPlain(c.hub, "offer", rpc.JSON, c.onOffer),
-		history:  fanout.RegisterPlain(c.hub, "history", rpc.JSON, c.onHistory),
+		active:        fanout.RegisterPlain(c.hub, "force", compact, c.onActive),
+		position:      fanout.RegisterPlain(c.hub, "position", compact, c.onPosition),
+		peerSync:      fanout.RegisterPlain(c.hub, "greet", compact, c.onPeerSync),
+		edges:         fanout.RegisterPlain(c.hub, "edges", rpc.JSON, c.onEdges),
+		archive:       fanout.RegisterPlain(c.hub, "archive", rpc.JSON, c.onArchive),
+		services:      fanout.RegisterPlain(c.hub, "past-services", rpc.JSON, c.onServices),
+		offer:         fanout.RegisterPlain(c.hub, "offer", rpc.JSON, c.onOffer),
+		policyHistory: fanout.RegisterPlain(c.hub, "history", rpc.JSON, c.onPolicyHistory),
 	}
 }

@@ -44,7 +44,7 @@ func (c *Member) Join(ctx context.Context) error {
 		c.log.Error("the time of joining is not stored", "err", err)
 	}
 	if conf.Stored == nil {
-		c.desired.WantHistory()
+		c.desired.WantPolicyHistory()
 	}
 	if len(conf.Keyring) == 0 {
 		c.health.Warn("cluster keys", "the cluster's messages are not encrypted: "+

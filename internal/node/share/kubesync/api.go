@@ -61,12 +61,12 @@ type API struct {
 	restoredPods map[string]string   // IDs of the cached pods of other nodes, by digest; nil once a list has changed the index
 	unlistedPods map[string]struct{} // IDs of the pods that the current list has not had yet
 
-	recorder  *live.Recorder // of Events at pods and this node
-	posted    postedEvents
-	templates templateCache
-	history   history
-	orphans   orphans
-	installed atomic.Pointer[time.Time] // see InstalledAt
+	recorder      *live.Recorder // of Events at pods and this node
+	posted        postedEvents
+	templates     templateCache
+	objectHistory objectHistory
+	orphans       orphans
+	installed     atomic.Pointer[time.Time] // see InstalledAt
 
 	mu           sync.Mutex
 	localPods    map[string]string       // UIDs of the pods of this node, by namespace/name
@@ -141,9 +141,9 @@ func NewAPI(e env.Env, desired *desired.State, dp *dataplane.Manager, inventory 
 		orphans:      orphans{pods: map[string]identity.Workload{}},
 	}
 	k.inventory.kubernetes = k
-	k.history.kept = ledger.Register(e.Ledger, "changes", keptRules)
-	k.history.listed = ledger.Register(e.Ledger, "numbers", listedRules)
-	k.history.since = uint64(k.now().Unix()) - 1 // changes are numbered by their time; see nextNumber
+	k.objectHistory.kept = ledger.Register(e.Ledger, "changes", keptRules)
+	k.objectHistory.listed = ledger.Register(e.Ledger, "numbers", listedRules)
+	k.objectHistory.since = uint64(k.now().Unix()) - 1 // changes are numbered by their time; see nextNumber
 	if k.gatesNode() {
 		k.health.Block("kubernetes", "pods and policies have not been read from the Kubernetes API yet; see bulkhead status")
 	}

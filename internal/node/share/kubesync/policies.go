@@ -100,11 +100,11 @@ func (k *API) applyQueued(ctx context.Context) (next time.Time) {
 		return b.next
 	}
 	if b.waited {
-		k.history.endChange()
+		k.objectHistory.endChange()
 	}
 	p, err := k.desired.Mirror(func(p *desired.Plan) { k.plan(p, list) })
 	if p != nil {
-		k.history.record(p, list, k.now())
+		k.objectHistory.record(p, list, k.now())
 	}
 	k.mu.Lock()
 	k.applying = false

@@ -148,7 +148,7 @@ func TestUnreadableMode(t *testing.T) {
 	}
 }
 
-// replaceInStore replaces a word in the modes and the history of a store.
+// replaceInStore replaces a word in the modes and the policy history of a store.
 func replaceInStore(dir, old, word string) error {
 	db, err := bbolt.Open(filepath.Join(dir, store.FileName), 0o600, nil)
 	if err != nil {

@@ -28,11 +28,11 @@ const (
 	recentWrite = 5 * time.Second
 )
 
-// history keeps the earlier versions of objects in memory, because the API server does not. The plugin uses them to
+// objectHistory keeps the earlier versions of objects in memory, because the API server does not. The plugin uses them to
 // undo a change.
-type history struct {
+type objectHistory struct {
 	mu      sync.Mutex
-	since   uint64             // the history has all changes with a higher number
+	since   uint64             // the object history has all changes with a higher number
 	changes []api.ObjectChange // oldest first
 	sizes   []int              // of each change, in bytes
 	last    time.Time          // of the latest edit
@@ -43,18 +43,18 @@ type history struct {
 	listed   *ledger.Table[listedChange]             // by number; nil on a single node
 }
 
-// History returns the recent changes to policies and mode labels. A change is recorded after it becomes active, so
-// History first waits for the one in progress.
-func (k *API) History(ctx context.Context) api.ObjectHistory {
+// ObjectHistory returns the recent changes to policies and mode labels. A change is recorded after it becomes active, so
+// ObjectHistory first waits for the one in progress.
+func (k *API) ObjectHistory(ctx context.Context) api.ObjectHistory {
 	out := api.ObjectHistory{Changes: []api.ObjectChange{}}
 	if k == nil {
 		return out
 	}
 	k.await(ctx, func() bool { return true }) // waits only until no policy is queued
-	k.history.mu.Lock()
-	defer k.history.mu.Unlock()
-	out.Since = k.history.since
-	out.Changes = append(out.Changes, k.history.changes...)
+	k.objectHistory.mu.Lock()
+	defer k.objectHistory.mu.Unlock()
+	out.Since = k.objectHistory.since
+	out.Changes = append(out.Changes, k.objectHistory.changes...)
 	slices.Reverse(out.Changes)
 	return out
 }
@@ -62,7 +62,7 @@ func (k *API) History(ctx context.Context) api.ObjectHistory {
 // OnChange sets the function that receives each mirrored plan, with its number and author. Call it before Run.
 func (k *API) OnChange(f func(*desired.Plan, api.RecordedChange)) {
 	if k != nil {
-		k.history.recorded = f
+		k.objectHistory.recorded = f
 	}
 }
 
@@ -97,7 +97,7 @@ func writtenAt(keys map[string]bool, objects map[string]*live.Object, now time.T
 
 // record adds the edits of a mirrored plan. If one of them was discovered by listing objects instead of by a watch
 // event, its time and order are unknown. No rollback can then cross it.
-func (h *history) record(p *desired.Plan, objects map[string]*live.Object, now time.Time) {
+func (h *objectHistory) record(p *desired.Plan, objects map[string]*live.Object, now time.Time) {
 	policies, modes := p.ObjectEdits()
 	keys := map[string]bool{}
 	size := editOverhead * (len(policies) + len(modes))
@@ -145,14 +145,14 @@ func (h *history) record(p *desired.Plan, objects map[string]*live.Object, now t
 }
 
 // endChange makes the next edit begin a change. A commit that has waited is no part of what others wrote meanwhile.
-func (h *history) endChange() {
+func (h *objectHistory) endChange() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.last = time.Time{}
 }
 
 // nextNumber returns the number of a new change: its Unix time, unless that does not exceed the previous number.
-func (h *history) nextNumber(now time.Time) uint64 {
+func (h *objectHistory) nextNumber(now time.Time) uint64 {
 	previous := h.since
 	if len(h.changes) > 0 {
 		previous = h.changes[len(h.changes)-1].Number
@@ -161,7 +161,7 @@ func (h *history) nextNumber(now time.Time) uint64 {
 }
 
 // trim drops the oldest changes beyond the limits.
-func (h *history) trim() {
+func (h *objectHistory) trim() {
 	total := 0
 	for _, size := range h.sizes {
 		total += size

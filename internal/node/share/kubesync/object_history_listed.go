@@ -54,10 +54,10 @@ func editIDs(c api.ObjectChange) (ids []editID) {
 	return ids
 }
 
-// AgreeOnNumbers returns a history with the numbers that any node has listed, and publishes those that are new.
+// AgreeOnNumbers returns a object history with the numbers that any node has listed, and publishes those that are new.
 func (k *API) AgreeOnNumbers(h api.ObjectHistory) api.ObjectHistory {
-	h.Changes = agreeOnNumbers(k.history.listed, h.Changes, h.Since)
-	h.Earlier = agreeOnNumbers(k.history.listed, h.Earlier, 0)
+	h.Changes = agreeOnNumbers(k.objectHistory.listed, h.Changes, h.Since)
+	h.Earlier = agreeOnNumbers(k.objectHistory.listed, h.Earlier, 0)
 	return h
 }
 

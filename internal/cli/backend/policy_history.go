@@ -12,16 +12,16 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 )
 
-// history merges the commands, the changes of objects by other tools and the daemon's generations, newest first.
-func (b *Cluster) history(ctx context.Context, limit int) ([]api.Generation, error) {
+// policyHistory merges the commands, the changes of objects by other tools and the daemon's generations, newest first.
+func (b *Cluster) policyHistory(ctx context.Context, limit int) ([]api.Generation, error) {
 	list, err := b.daemon.History(ctx, limit)
 	if b.graphs.Load() != nil { // a team sees only its own journal
-		return b.journalHistory(ctx, limit)
+		return b.policyHistoryOfJournal(ctx, limit)
 	}
 	if err != nil {
 		return nil, err
 	}
-	h, err := b.joinedHistory(ctx)
+	h, err := b.joinedObjectHistory(ctx)
 
 	// Only the daemon can confirm what the journal of a team says.
 	for _, c := range h.commands {
@@ -62,7 +62,7 @@ func limited(list []api.Generation, limit int) []api.Generation {
 	return list
 }
 
-func (b *Cluster) journalHistory(ctx context.Context, limit int) ([]api.Generation, error) {
+func (b *Cluster) policyHistoryOfJournal(ctx context.Context, limit int) ([]api.Generation, error) {
 	j, err := b.readJournal(ctx, b.ownJournal())
 	if err != nil {
 		return nil, err
@@ -99,7 +99,7 @@ func (b *Cluster) planRollback(ctx context.Context, r api.ApplyRequest) (*plan, 
 	if r.Pending != 0 || (numbered && *r.Generation < policyhistory.FirstObjectChange) {
 		return nil, nil
 	}
-	h, err := b.joinedHistory(ctx)
+	h, err := b.joinedObjectHistory(ctx)
 	if err != nil {
 		return nil, err
 	}

@@ -10,9 +10,9 @@ import (
 	"go.etcd.io/bbolt"
 )
 
-// TestHistoryBound: the history keeps 100 generations, a text once however often it comes back, and
+// TestPolicyHistoryBound: the policy history keeps 100 generations, a text once however often it comes back, and
 // nothing that no generation names.
-func TestHistoryBound(t *testing.T) {
+func TestPolicyHistoryBound(t *testing.T) {
 	t.Parallel()
 	s := openStore(t, t.TempDir())
 	s.db.NoSync = true // 162 changes
@@ -43,7 +43,7 @@ func TestHistoryBound(t *testing.T) {
 	kept, bytes := 0, uint64(0)
 	err := s.db.View(func(tx *bbolt.Tx) error {
 		kept = tx.Bucket(bucketTexts).Stats().KeyN
-		bytes = openHistory(tx).bytes
+		bytes = openPolicyHistory(tx).bytes
 		if used := tx.Bucket(bucketTextUses).Stats().KeyN; used != kept {
 			t.Errorf("%d texts, %d of them in use", kept, used)
 		}

@@ -58,9 +58,9 @@ func (p *process) wantRows(when, want string) {
 
 func number64(n uint64) *uint64 { return &n }
 
-// TestHistory: every change is a generation with its author; any kept one can be gone back to, by a new
+// TestPolicyHistory: every change is a generation with its author; any kept one can be gone back to, by a new
 // generation.
-func TestHistory(t *testing.T) {
+func TestPolicyHistory(t *testing.T) {
 	t.Parallel()
 	n := newNode(t)
 	d := n.start()
@@ -122,9 +122,9 @@ func TestHistory(t *testing.T) {
 	d.refuses(api.ApplyRequest{Do: api.DoRollback, Generation: number64(99)}, api.NotFound, "generation 99: the newest is 9; bulkhead policy history lists them")
 }
 
-// TestHistoryAndFiles: the watched folder's files are the truth of their policies: no rollback goes
+// TestPolicyHistoryAndFiles: the watched folder's files are the truth of their policies: no rollback goes
 // round them.
-func TestHistoryAndFiles(t *testing.T) {
+func TestPolicyHistoryAndFiles(t *testing.T) {
 	t.Parallel()
 	n := newNode(t)
 	file := filepath.Join(n.dir, "policies", "a.yaml")

@@ -21,7 +21,7 @@ func (o *owners) HasNoFile(ctx context.Context, key policy.Key) bool {
 }
 
 // writtenByCommands returns the names of the policies that only protect, allow and deny have written since their creation.
-// It leaves out those whose history is incomplete, or passes through another node.
+// It leaves out those whose policy history is incomplete, or passes through another node.
 func writtenByCommands(ctx context.Context, client *api.Client) map[string]bool {
 	out := map[string]bool{}
 	newestFirst, _ := client.History(ctx, 0) // without it, every policy may have a file

@@ -16,8 +16,8 @@ import (
 // entriesPerSecond converts the number of a command to the unit of a daemon's numbers.
 const entriesPerSecond = policyhistory.FirstEntry / policyhistory.FirstObjectChange
 
-// joinedHistory is a daemon's history of objects, in which each command is one change.
-type joinedHistory struct {
+// joinedObjectHistory is a daemon's history of objects, in which each command is one change.
+type joinedObjectHistory struct {
 	seen     api.ObjectHistory
 	commands []*cause
 	changes  []*joinedChange // newest first
@@ -30,10 +30,10 @@ type joinedChange struct {
 	parts   []uint64 // the daemon's numbers, oldest first
 }
 
-func (b *Cluster) joinedHistory(ctx context.Context) (*joinedHistory, error) {
+func (b *Cluster) joinedObjectHistory(ctx context.Context) (*joinedObjectHistory, error) {
 	seen, err := b.daemon.ObjectHistory(ctx)
 	all := slices.Concat(seen.Changes, seen.Earlier)
-	h := &joinedHistory{seen: seen, commands: b.commandsFor(ctx, all)}
+	h := &joinedObjectHistory{seen: seen, commands: b.commandsFor(ctx, all)}
 
 	byNumber := map[uint64]*joinedChange{}
 	for i, causes := range slices.Backward(causesOf(all, h.commands)) {
@@ -72,10 +72,10 @@ func (c *joinedChange) add(part api.ObjectChange, edit int) {
 }
 
 // isFollowed reports whether the daemon has seen all edits since the start of a change.
-func (h *joinedHistory) isFollowed(c *joinedChange) bool { return c.parts[0] > h.seen.Since }
+func (h *joinedObjectHistory) isFollowed(c *joinedChange) bool { return c.parts[0] > h.seen.Since }
 
 // only returns the changes that satisfy a condition.
-func (h *joinedHistory) only(wanted func(*joinedChange) bool) api.ObjectHistory {
+func (h *joinedObjectHistory) only(wanted func(*joinedChange) bool) api.ObjectHistory {
 	out := api.ObjectHistory{Since: h.seen.Since}
 	for _, c := range h.changes {
 		if wanted(c) {
@@ -87,7 +87,7 @@ func (h *joinedHistory) only(wanted func(*joinedChange) bool) api.ObjectHistory 
 
 // commandOf returns the command that has a number, or whose writes the daemon has given that number. It returns nil if
 // the number is unknown, or belongs to the change of another tool.
-func (h *joinedHistory) commandOf(n uint64) (*cause, error) {
+func (h *joinedObjectHistory) commandOf(n uint64) (*cause, error) {
 	if i := slices.IndexFunc(h.changes, func(c *joinedChange) bool { return c.Number == n }); i >= 0 {
 		return h.changes[i].command, nil
 	}
@@ -106,7 +106,7 @@ func (h *joinedHistory) commandOf(n uint64) (*cause, error) {
 }
 
 // after returns the changes that followed a command. Any other number in the range of commands is a time.
-func (h *joinedHistory) after(n uint64) (api.ObjectHistory, error) {
+func (h *joinedObjectHistory) after(n uint64) (api.ObjectHistory, error) {
 	end := slices.IndexFunc(h.changes, func(c *joinedChange) bool { return c.Number == n })
 	if end < 0 {
 		end = slices.IndexFunc(h.changes, func(c *joinedChange) bool {

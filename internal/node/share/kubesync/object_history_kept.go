@@ -33,7 +33,7 @@ func mostCompleteFirst(a, b api.ObjectChange) int {
 }
 
 // keep notes the current state of a change, which has a size in bytes.
-func (h *history) keep(c api.ObjectChange, size int) {
+func (h *objectHistory) keep(c api.ObjectChange, size int) {
 	if size > maxKeptTexts {
 		c.Policies = slices.Clone(c.Policies)
 		for i, e := range c.Policies {
@@ -47,7 +47,7 @@ func (h *history) keep(c api.ObjectChange, size int) {
 
 // KeptChanges returns the changes that any node has seen, including removed ones, newest first.
 func (k *API) KeptChanges() []api.ObjectChange {
-	return withoutRepeats(slices.Collect(maps.Values(k.history.kept.All())))
+	return withoutRepeats(slices.Collect(maps.Values(k.objectHistory.kept.All())))
 }
 
 // withoutRepeats sorts changes, and omits those that are part of another. Nodes can differ by a second in the number of

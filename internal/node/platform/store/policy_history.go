@@ -12,13 +12,13 @@ import (
 )
 
 const (
-	// maxGenerations limits the history. The oldest go first.
+	// maxGenerations limits the policy history. The oldest go first.
 	maxGenerations = 100
-	// maxHistory limits the bytes of the history and its texts. The newest generation is kept even if it exceeds this.
-	maxHistory = 64 << 20
+	// maxPolicyHistory limits the bytes of the policy history and its texts. The newest generation is kept even if it exceeds this.
+	maxPolicyHistory = 64 << 20
 )
 
-// The records of the history.
+// The records of the policy history.
 type (
 	Hash         = policyhistory.Hash
 	Generation   = policyhistory.Generation
@@ -42,16 +42,16 @@ func referencedTexts(g *Generation) []Hash {
 	return out
 }
 
-// historyTx has the buckets of the history within one transaction.
-type historyTx struct {
+// policyHistoryTx has the buckets of the policy history within one transaction.
+type policyHistoryTx struct {
 	tx                *bbolt.Tx
 	list, texts, uses *bbolt.Bucket
 	bytes             uint64 // the size of the generations and their texts
 }
 
-func openHistory(tx *bbolt.Tx) *historyTx {
-	h := &historyTx{tx: tx, list: tx.Bucket(bucketHistory), texts: tx.Bucket(bucketTexts), uses: tx.Bucket(bucketTextUses)}
-	h.bytes = number(tx.Bucket(bucketMeta).Get(keyHistoryBytes))
+func openPolicyHistory(tx *bbolt.Tx) *policyHistoryTx {
+	h := &policyHistoryTx{tx: tx, list: tx.Bucket(bucketPolicyHistory), texts: tx.Bucket(bucketTexts), uses: tx.Bucket(bucketTextUses)}
+	h.bytes = number(tx.Bucket(bucketMeta).Get(keyPolicyHistoryBytes))
 	return h
 }
 
@@ -65,12 +65,12 @@ func number(raw []byte) uint64 {
 
 func numberKey(n uint64) []byte { return binary.BigEndian.AppendUint64(nil, n) }
 
-// putGeneration adds to the history, updates the states of earlier generations, and removes the oldest.
+// putGeneration adds to the policy history, updates the states of earlier generations, and removes the oldest.
 func putGeneration(tx *bbolt.Tx, c *Change) error {
 	if c.Generation == nil && len(c.Settled) == 0 {
 		return nil
 	}
-	h := openHistory(tx)
+	h := openPolicyHistory(tx)
 	for n, state := range c.Settled {
 		if err := h.settle(n, state); err != nil {
 			return err
@@ -89,10 +89,10 @@ func putGeneration(tx *bbolt.Tx, c *Change) error {
 			return err
 		}
 	}
-	return tx.Bucket(bucketMeta).Put(keyHistoryBytes, numberKey(h.bytes))
+	return tx.Bucket(bucketMeta).Put(keyPolicyHistoryBytes, numberKey(h.bytes))
 }
 
-func (h *historyTx) put(g *Generation) error {
+func (h *policyHistoryTx) put(g *Generation) error {
 	raw, err := json.Marshal(g)
 	if err != nil {
 		return err
@@ -104,7 +104,7 @@ func (h *historyTx) put(g *Generation) error {
 }
 
 // settle records the state of a generation, unless that was already removed.
-func (h *historyTx) settle(n uint64, state string) error {
+func (h *policyHistoryTx) settle(n uint64, state string) error {
 	raw := h.list.Get(numberKey(n))
 	if raw == nil {
 		return nil
@@ -118,7 +118,7 @@ func (h *historyTx) settle(n uint64, state string) error {
 }
 
 // use adds a reference to a text.
-func (h *historyTx) use(hash Hash, text string) error {
+func (h *policyHistoryTx) use(hash Hash, text string) error {
 	if h.texts.Get(hash[:]) == nil {
 		if err := h.texts.Put(hash[:], []byte(text)); err != nil {
 			return err
@@ -130,7 +130,7 @@ func (h *historyTx) use(hash Hash, text string) error {
 }
 
 // unuse drops a reference to a text and deletes the text with the last one.
-func (h *historyTx) unuse(hash Hash) error {
+func (h *policyHistoryTx) unuse(hash Hash) error {
 	if n := number(h.uses.Get(hash[:])); n > 1 {
 		return h.uses.Put(hash[:], numberKey(n-1))
 	}
@@ -142,7 +142,7 @@ func (h *historyTx) unuse(hash Hash) error {
 }
 
 // prune removes the oldest generations beyond the limits. It keeps the newest one and any that may have to be undone.
-func (h *historyTx) prune(newest uint64) error {
+func (h *policyHistoryTx) prune(newest uint64) error {
 	var pending Pending
 	if raw := h.tx.Bucket(bucketMeta).Get(keyPending); raw != nil {
 		if err := json.Unmarshal(raw, &pending); err != nil {
@@ -159,7 +159,7 @@ func (h *historyTx) prune(newest uint64) error {
 		if key == nil || oldest >= newest || oldest == pending.Generation {
 			return nil
 		}
-		withinLimits := count <= maxGenerations && h.bytes <= maxHistory
+		withinLimits := count <= maxGenerations && h.bytes <= maxPolicyHistory
 		if withinLimits {
 			return nil
 		}
@@ -170,7 +170,7 @@ func (h *historyTx) prune(newest uint64) error {
 }
 
 // remove deletes generation n, whose record is raw, and its references to texts.
-func (h *historyTx) remove(n uint64, raw []byte) error {
+func (h *policyHistoryTx) remove(n uint64, raw []byte) error {
 	var g Generation
 	if err := json.Unmarshal(raw, &g); err == nil {
 		for _, hash := range referencedTexts(&g) {
@@ -187,7 +187,7 @@ func (h *historyTx) remove(n uint64, raw []byte) error {
 // that cannot be decoded, because older states depend on that record.
 func (s *Store) Generations(f func(Generation) bool) error {
 	return s.db.View(func(tx *bbolt.Tx) error {
-		c := tx.Bucket(bucketHistory).Cursor()
+		c := tx.Bucket(bucketPolicyHistory).Cursor()
 		for k, raw := c.Last(); k != nil; k, raw = c.Prev() {
 			var g Generation
 			if err := json.Unmarshal(raw, &g); err != nil {
@@ -227,7 +227,7 @@ func (s *Store) Pending() (p *Pending, err error) {
 // LastGeneration returns the number of the newest generation, or 0 if there is none, and its time if that can be read.
 func (s *Store) LastGeneration() (n uint64, at time.Time, err error) {
 	err = s.db.View(func(tx *bbolt.Tx) error {
-		k, raw := tx.Bucket(bucketHistory).Cursor().Last()
+		k, raw := tx.Bucket(bucketPolicyHistory).Cursor().Last()
 		var g Generation
 		n = number(k)
 		if n != 0 && json.Unmarshal(raw, &g) == nil {
