@@ -137,12 +137,12 @@ func line(a Alert) string {
 	return s + "\n  " + a.Advice
 }
 
-// TestJudge checks the alert that each combination of policy, history and flow record raises.
+// TestJudge checks the alert that each combination of policy, earlier traffic and flow record raises.
 func TestJudge(t *testing.T) {
 	tests := []struct {
 		name    string
 		policy  string
-		history func(s *scene)
+		earlier func(s *scene)
 		see     func(s *scene) Case
 		want    string
 	}{
@@ -253,8 +253,8 @@ func TestJudge(t *testing.T) {
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			s := newScene(t, tt.policy)
-			if tt.history != nil {
-				tt.history(s)
+			if tt.earlier != nil {
+				tt.earlier(s)
 			}
 			j := s.judge()
 			var got []string

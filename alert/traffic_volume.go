@@ -26,7 +26,7 @@ func (t *VolumeTest) defaults() {
 // volumeAfter is how long a service must be known before its volume can raise an alert.
 const volumeAfter = time.Minute
 
-// Volumes is the stored volume history of one service. The zero value is empty.
+// Volumes is the stored past volumes of one service. The zero value is empty.
 type Volumes struct {
 	Since time.Time `json:"since"`
 	Days  [7]Day    `json:"days"`
@@ -35,7 +35,7 @@ type Volumes struct {
 }
 
 // burstGap is the longest time between the ends of two intervals of the same burst. A burst of traffic may span two
-// intervals. The first is kept out of the history until the second has been checked, so that the start of a burst does not
+// intervals. The first is kept out of the past volumes until the second has been checked, so that the start of a burst does not
 // raise the threshold for the rest of it.
 const burstGap = 15 * time.Second
 
@@ -84,7 +84,7 @@ func (v *Volumes) Note(t VolumeTest, sent uint64, now time.Time) (usual uint64, 
 	return usual, now.Sub(v.Since) >= volumeAfter && float64(sent) >= threshold
 }
 
-// keep adds an interval to the history.
+// keep adds an interval to the past volumes.
 func (v *Volumes) keep(i interval) {
 	if i.end.IsZero() {
 		return

@@ -15,7 +15,7 @@ import (
 // An outside host that the client looked up by name is one edge for all of its addresses, also
 // after a restore.
 func TestNamedEdge(t *testing.T) {
-	h := newShopHistory()
+	h := newShopTraffic()
 	h.pod("shop/web-1", "app=web", "10.1.0.10")
 	web, g := netip.MustParseAddr("10.1.0.10"), NewGraph(Limits{WorldNames: 5})
 	call := func(to string, names ...string) Sighting {
@@ -98,7 +98,7 @@ func TestLateResponsesGiveTheSameEdges(t *testing.T) {
 // A workload that calls the address of an allowed name without resolving it is denied. Under the name, that call would
 // look allowed.
 func TestDeniedAddressDoesNotJoinAllowedName(t *testing.T) {
-	h := newShopHistory()
+	h := newShopTraffic()
 	h.pod("shop/web-1", "app=web", "10.1.0.10")
 	web, host := netip.MustParseAddr("10.1.0.10"), netip.MustParseAddr("198.51.100.7")
 	const byName, byAddress = "shop/web → api.example.com TCP/443", "shop/web → 198.51.100.7 TCP/443"
@@ -136,7 +136,7 @@ func TestDeniedAddressDoesNotJoinAllowedName(t *testing.T) {
 }
 
 func TestLookupTakesOverAddressUnlessOthersLackName(t *testing.T) {
-	h := newShopHistory()
+	h := newShopTraffic()
 	h.pod("shop/web-1", "app=web", "10.1.0.10")
 	web, host := netip.MustParseAddr("10.1.0.10"), netip.MustParseAddr("198.51.100.7")
 	blocked := Record{Time: morning, Event: Denied, Direction: policy.Egress, Client: web, Server: host, Protocol: identity.TCP, Port: 443, Count: 1}

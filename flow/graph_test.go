@@ -22,7 +22,7 @@ func TestGraph(t *testing.T) {
 	dns := identity.Peer{Kind: identity.Resolver, Addr: netip.MustParseAddr("169.254.20.10")}
 	tests := []struct {
 		name    string
-		history func(w *fixture)
+		traffic func(w *fixture)
 		want    []string
 	}{
 		{"both ends report: counted once", func(w *fixture) {
@@ -99,7 +99,7 @@ func TestGraph(t *testing.T) {
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			w := newFixture(t)
-			tt.history(w)
+			tt.traffic(w)
 			want := replay(t, w.log, Limits{}).Edges()
 			if diff := cmp.Diff(tt.want, lines(want)); diff != "" {
 				t.Errorf("edges (-want +got):\n%s", diff)

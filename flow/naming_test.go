@@ -11,7 +11,7 @@ import (
 
 // TestNaming verifies that an address becomes the workload that had it, never a later owner, and that the result is final.
 func TestNaming(t *testing.T) {
-	h := newShopHistory()
+	h := newShopTraffic()
 	h.owned(20, "", "web", "app=web")
 	h.tcp(20, podAddr(10), 80)
 	h.tcp(20, podAddr(11), 81)

@@ -13,7 +13,7 @@ import (
 func TestResolverKeepsItsUpstream(t *testing.T) {
 	const addr, router, unused = "10.1.0.53", "192.0.2.1", "192.0.2.2"
 	for what, client := range map[string]string{"a pod's resolver": "10.1.0.20", "the LAN's resolver": "198.51.100.4", "no resolver": ""} {
-		h := newShopHistory()
+		h := newShopTraffic()
 		start := func(resolvers ...string) {
 			w := identity.Workload{
 				ID: "dns", Namespace: "shop", Name: "dns", Service: identity.Service{Namespace: "shop", Name: "dns"},

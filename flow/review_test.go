@@ -225,7 +225,7 @@ func TestLateralRule(t *testing.T) {
 	}
 }
 
-// heldLate removes the given calls from the shop's history, lets one workload make each of them
+// heldLate removes the given calls from the shop's traffic, lets one workload make each of them
 // three hours later, and returns how many are held.
 func (s *shop) heldLate(t *testing.T, calls ...[2]string) (n int) {
 	t.Helper()

@@ -12,7 +12,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// morning is the start time of the test histories.
+// morning is the start time of the test traffic.
 var morning = time.Date(2026, 3, 2, 8, 0, 0, 0, time.UTC)
 
 // event is a record with the other arguments of Observe.
@@ -105,7 +105,7 @@ func (w *fixture) call(client, server identity.Peer, proto identity.Protocol, po
 	}
 }
 
-// replay feeds a history to a new graph.
+// replay feeds traffic to a new graph.
 func replay(t testing.TB, log []event, lim Limits) *Graph {
 	t.Helper()
 	g := NewGraph(lim)
@@ -115,7 +115,7 @@ func replay(t testing.TB, log []event, lim Limits) *Graph {
 	return g
 }
 
-// arrangements returns a history in several orders, which must all give the same result.
+// arrangements returns traffic in several orders, which must all give the same result.
 func arrangements(log []event) map[string][]event {
 	backwards := slices.Clone(log)
 	slices.Reverse(backwards)

@@ -16,7 +16,7 @@ import (
 
 // owned adds a pod in namespace shop with the address 10.1.0.host. kind and service are the kind
 // and name of its owner.
-func (h *shopHistory) owned(host int, kind, service, labels string, declared ...uint16) {
+func (h *shopTraffic) owned(host int, kind, service, labels string, declared ...uint16) {
 	name := fmt.Sprintf("%s-%d", service, host)
 	w := identity.Workload{ID: name, Namespace: "shop", Name: name, Node: "node-a", Labels: labelsOf(labels), Operated: kind == "Cluster",
 		Service: identity.Service{Namespace: "shop", Name: service}, Addrs: []netip.Addr{netip.MustParseAddr(podAddr(host))},
@@ -43,7 +43,7 @@ func labelsOf(text string) identity.Labels {
 }
 
 // front adds a Service with port 80 and returns its address.
-func (h *shopHistory) front(name, selector string, endpoints ...string) string {
+func (h *shopTraffic) front(name, selector string, endpoints ...string) string {
 	addr := fmt.Sprintf("10.96.0.%d", 20+len(h.view.Services))
 	s := identity.KubeService{Namespace: "shop", Name: name, Selector: labelsOf(selector), Addrs: []netip.Addr{netip.MustParseAddr(addr)},
 		Ports: []identity.ServicePort{{Protocol: identity.TCP, Port: 80}}}
@@ -55,7 +55,7 @@ func (h *shopHistory) front(name, selector string, endpoints ...string) string {
 	return addr
 }
 
-func (h *shopHistory) tcp(client int, server string, port uint16) {
+func (h *shopTraffic) tcp(client int, server string, port uint16) {
 	h.call(podAddr(client), server, identity.TCP, port)
 }
 
@@ -64,16 +64,16 @@ func TestDayTwo(t *testing.T) {
 	type call struct{ client, server, port int }
 	for _, tt := range []struct {
 		name                 string
-		learn, change        func(h *shopHistory)
+		learn, change        func(h *shopTraffic)
 		listening            []identity.ContainerPort // ports on which shop/db listens
 		pass, inferred, deny []call                   // the inferred calls pass unless ObservedOnly is set
 	}{
 		{name: "an operator scales a database from one member and fails over",
-			learn: func(h *shopHistory) {
+			learn: func(h *shopTraffic) {
 				h.owned(10, "Cluster", "db", "pg.example/cluster=db pg.example/instanceName=db-10 pg.example/podRole=instance role=primary", 80)
 				h.owned(20, "", "web", "app=web")
 				h.tcp(20, h.front("db-rw", "pg.example/cluster=db role=primary"), 80)
-			}, change: func(h *shopHistory) {
+			}, change: func(h *shopTraffic) {
 				h.owned(11, "Cluster", "db", "pg.example/cluster=db pg.example/instanceName=db-11 pg.example/podRole=instance role=replica", 80)
 				h.owned(12, "", "db-join", "pg.example/cluster=db pg.example/jobRole=join")
 				h.owned(30, "", "other", "app=other")
@@ -82,35 +82,35 @@ func TestDayTwo(t *testing.T) {
 			pass:      []call{{20, 11, 80}}, inferred: []call{{11, 10, 80}, {10, 11, 8008}, {12, 10, 80}},
 			deny: []call{{30, 11, 80}, {20, 10, 8008}, {11, 10, 22}}},
 		{name: "a second database of the same operator",
-			learn: func(h *shopHistory) {
+			learn: func(h *shopTraffic) {
 				h.owned(10, "StatefulSet", "db", "application=pg cluster-name=db")
 				h.owned(20, "", "pooler", "application=pooler cluster-name=db")
 				h.tcp(20, podAddr(10), 80)
-			}, change: func(h *shopHistory) {
+			}, change: func(h *shopTraffic) {
 				h.owned(11, "StatefulSet", "billing", "application=pg cluster-name=billing")
 				h.owned(21, "", "billing-pooler", "application=pooler cluster-name=billing")
 			}, pass: []call{{21, 11, 5432}}, deny: []call{{20, 11, 80}, {21, 10, 80}}},
 		{name: "a second release of the same chart",
-			learn: func(h *shopHistory) {
+			learn: func(h *shopTraffic) {
 				h.owned(10, "StatefulSet", "db", "app=db release=db")
 				h.owned(20, "", "web", "app=web")
 				h.tcp(20, podAddr(10), 80)
-			}, change: func(h *shopHistory) {
+			}, change: func(h *shopTraffic) {
 				h.owned(11, "StatefulSet", "blog-db", "app=db release=blog")
 				h.owned(21, "", "blog", "app=blog")
 			}, pass: []call{{21, 11, 80}}, deny: []call{{20, 11, 80}}},
 		{name: "a new track behind a Service",
-			learn: func(h *shopHistory) {
+			learn: func(h *shopTraffic) {
 				h.owned(10, "", "api", "app=api ring=inner")
 				h.owned(11, "", "api-outer", "app=api ring=outer")
 				h.owned(20, "", "web", "app=web")
 				h.owned(30, "", "db", "app=db")
 				h.tcp(20, h.front("api", "app=api"), 80)
 				h.tcp(10, podAddr(30), 80)
-			}, change: func(h *shopHistory) { h.owned(12, "", "api-next", "app=api ring=next") },
+			}, change: func(h *shopTraffic) { h.owned(12, "", "api-next", "app=api ring=next") },
 			inferred: []call{{20, 12, 80}, {12, 30, 80}}, deny: []call{{20, 30, 80}, {20, 12, 81}, {10, 11, 80}}},
 		{name: "a Service is switched from blue to an idle green",
-			learn: func(h *shopHistory) {
+			learn: func(h *shopTraffic) {
 				h.owned(10, "", "api-blue", "app=api color=blue")
 				h.owned(11, "", "api-green", "app=api color=green")
 				h.owned(20, "", "web", "app=web")
@@ -120,7 +120,7 @@ func TestDayTwo(t *testing.T) {
 				h.tcp(10, podAddr(30), 80)
 			}, inferred: []call{{20, 11, 80}, {11, 30, 80}}, deny: []call{{11, 20, 80}}},
 		{name: "a Service that selects a whole chart widens nothing",
-			learn: func(h *shopHistory) {
+			learn: func(h *shopTraffic) {
 				h.owned(10, "", "api", "app=shop component=api")
 				h.owned(20, "", "web", "app=shop component=web")
 				h.owned(30, "", "db", "app=db")
@@ -128,7 +128,7 @@ func TestDayTwo(t *testing.T) {
 				h.tcp(10, podAddr(30), 80)
 			}, deny: []call{{20, 30, 80}}},
 		{name: "a port per transfer",
-			learn: func(h *shopHistory) {
+			learn: func(h *shopTraffic) {
 				h.owned(10, "", "files", "app=files")
 				h.owned(20, "", "web", "app=web")
 				for i := range uint16(12) {
@@ -137,7 +137,7 @@ func TestDayTwo(t *testing.T) {
 				h.tcp(20, podAddr(10), 2121)
 			}, inferred: []call{{20, 10, 30000}, {20, 10, 30100}}, deny: []call{{20, 10, 22}, {20, 10, 2122}, {20, 10, 31000}}},
 		{name: "a port per start, beside fixed high ports",
-			learn: func(h *shopHistory) {
+			learn: func(h *shopTraffic) {
 				h.owned(10, "", "rmi", "app=rmi")
 				h.owned(11, "", "grpc", "app=grpc", 50051)
 				h.owned(12, "", "bare", "app=bare")
@@ -160,7 +160,7 @@ func TestDayTwo(t *testing.T) {
 	} {
 		for _, o := range []Options{{}, {Format: Kubernetes}, {ObservedOnly: true}} {
 			t.Run(fmt.Sprint(tt.name, " ", o.Format, " ", o.ObservedOnly), func(t *testing.T) {
-				h := newShopHistory()
+				h := newShopTraffic()
 				tt.learn(h)
 				o.Listening = map[identity.Service][]identity.ContainerPort{{Namespace: "shop", Name: "db"}: tt.listening}
 				text := generate(t, replay(t, h.log, Limits{}).Edges(), h.view, o)
@@ -195,7 +195,7 @@ func TestDayTwo(t *testing.T) {
 
 // A rule for an address is marked as fragile until a replica on any node looks up its name.
 func TestFragileAddress(t *testing.T) {
-	h := newShopHistory()
+	h := newShopTraffic()
 	h.owned(10, "", "web", "app=web")
 	h.tcp(10, "198.51.100.7", 443)
 	edges := replay(t, h.log, Limits{}).Edges()
@@ -213,7 +213,7 @@ func TestFragileAddress(t *testing.T) {
 // The endpoints of a Service without a selector become workloads or outside hosts in a policy,
 // never pod addresses.
 func TestServiceWithoutSelector(t *testing.T) {
-	h := newShopHistory()
+	h := newShopTraffic()
 	h.owned(10, "", "web", "app=web")
 	h.owned(11, "", "db", "app=db")
 	h.tcp(10, h.front("db", "", podAddr(11)), 80)
@@ -230,7 +230,7 @@ func TestServiceWithoutSelector(t *testing.T) {
 // A client may ask a stateful set for its leader and then call that member directly. That call is
 // not held.
 func TestRedirectIsNotHeld(t *testing.T) {
-	h := newShopHistory()
+	h := newShopTraffic()
 	h.owned(10, "StatefulSet", "db", "app=db")
 	h.owned(20, "", "worker", "app=worker")
 	h.owned(21, "", "intruder", "app=intruder")
@@ -273,7 +273,7 @@ func BenchmarkSuggest(b *testing.B) {
 
 // An observed edge between the members of a stateful set adds no redundant rule.
 func TestMemberRuleIsNotRepeated(t *testing.T) {
-	h := newShopHistory()
+	h := newShopTraffic()
 	h.owned(10, "StatefulSet", "db", "app=db", 2379, 2380)
 	h.owned(11, "StatefulSet", "db", "app=db", 2379, 2380)
 	h.tcp(10, podAddr(11), 2380)

@@ -9,7 +9,7 @@ import (
 )
 
 // configure changes the workload at an address.
-func (h *shopHistory) configure(addr string, change func(*identity.Workload)) {
+func (h *shopTraffic) configure(addr string, change func(*identity.Workload)) {
 	w := *h.view.Owner(netip.MustParseAddr(addr))
 	change(&w)
 	h.ix.Upsert(w)

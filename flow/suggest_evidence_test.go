@@ -11,7 +11,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-func (h *shopHistory) edges(t *testing.T) []Edge { return replay(t, h.log, Limits{}).Edges() }
+func (h *shopTraffic) edges(t *testing.T) []Edge { return replay(t, h.log, Limits{}).Edges() }
 
 func wantText(t *testing.T, text string, want map[string]bool) {
 	t.Helper()
@@ -25,7 +25,7 @@ func wantText(t *testing.T, text string, want map[string]bool) {
 // An edge that only mode alert lets pass is listed in the summary, and gets a rule only once it is
 // accepted.
 func TestAlertedEdges(t *testing.T) {
-	h := newShopHistory()
+	h := newShopTraffic()
 	h.owned(10, "", "web", "app=web")
 	h.owned(11, "", "db", "app=db")
 	h.tcp(10, podAddr(11), 5432)
@@ -51,7 +51,7 @@ func TestOperatorReachesNextInstance(t *testing.T) {
 		{"another client of the API server", "scraper", "app.kubernetes.io/managed-by=pg-operator db.pgkit.io/cluster=%s", true, false},
 		{"no client of the API server", "pg-operator", "app.kubernetes.io/managed-by=pg-operator", false, false},
 	} {
-		h := newShopHistory()
+		h := newShopTraffic()
 		instance := func(host int, name string) {
 			h.owned(host, "Cluster", name, "app="+name+" "+strings.ReplaceAll(tt.labels, "%s", name), 8000)
 		}
@@ -78,7 +78,7 @@ func TestOperatorReachesNextInstance(t *testing.T) {
 // An edge keeps its CNAME targets, a cluster name that resolves to an outside host, and a second
 // name of its address.
 func TestEdgeKeepsItsNames(t *testing.T) {
-	h, names, g := newShopHistory(), NewNames(NameLimits{}), NewGraph(Limits{})
+	h, names, g := newShopTraffic(), NewNames(NameLimits{}), NewGraph(Limits{})
 	h.owned(10, "", "web", "app=web")
 	server := netip.MustParseAddr("198.51.100.7")
 	call := func(event Event, chain ...string) {
@@ -102,7 +102,7 @@ func TestEdgeKeepsItsNames(t *testing.T) {
 // TestTransfersAreOneDecision verifies that data ports are held as one pool, and that the same ports without a control
 // connection are a scan.
 func TestTransfersAreOneDecision(t *testing.T) {
-	h := newShopHistory()
+	h := newShopTraffic()
 	h.owned(10, "", "client", "app=client")
 	h.owned(11, "", "scanner", "app=scanner")
 	h.owned(12, "", "files", "app=files")
@@ -126,7 +126,7 @@ func TestTransfersAreOneDecision(t *testing.T) {
 }
 
 func TestClientAddressesAreFragile(t *testing.T) {
-	h := newShopHistory()
+	h := newShopTraffic()
 	h.owned(10, "", "web", "app=web")
 	h.call("10.20.1.17", podAddr(10), identity.TCP, 8080)
 	wantText(t, generate(t, h.edges(t), h.view, Options{}), map[string]bool{
@@ -135,7 +135,7 @@ func TestClientAddressesAreFragile(t *testing.T) {
 
 // TestPortSettlesAfterRestart verifies that a server that keeps its name and its port through a restart has a fixed port.
 func TestPortSettlesAfterRestart(t *testing.T) {
-	h := newShopHistory()
+	h := newShopTraffic()
 	h.owned(10, "StatefulSet", "db", "app=db")
 	h.owned(20, "", "web", "app=web")
 	for _, unsettled := range []bool{true, false} {

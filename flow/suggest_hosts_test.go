@@ -14,8 +14,8 @@ import (
 
 const hostsID = "hosts:shop/db:TCP/443"
 
-// calling returns a history in which shop/db calls n names.
-func calling(format string, n int) *shopHistory {
+// calling returns traffic in which shop/db calls n names.
+func calling(format string, n int) *shopTraffic {
 	h := sharedBy()
 	for i, name := range addresses(format, n) {
 		h.callName(dbAddr, name, fmt.Sprintf("198.51.100.%d", i+1), 443)

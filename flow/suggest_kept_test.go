@@ -23,7 +23,7 @@ func activeDB(t *testing.T, selector, ingress string) *policy.Set {
 }
 
 // applied returns the active policies after generating and applying.
-func (h *shopHistory) applied(t *testing.T, active *policy.Set, o Options) *policy.Set {
+func (h *shopTraffic) applied(t *testing.T, active *policy.Set, o Options) *policy.Set {
 	t.Helper()
 	o.Active = active
 	for _, p := range parse(t, h.propose(t, o).YAML).Policies() {

@@ -11,7 +11,7 @@ import (
 
 func TestJobsOfMembers(t *testing.T) {
 	const member, web, join, foreignJob, pooler = 10, 20, 30, 31, 32
-	h := newShopHistory()
+	h := newShopTraffic()
 	h.owned(member, "Cluster", "db", "pg.example/cluster=db pg.example/podRole=instance", 5432)
 	h.owned(web, "", "web", "app=web")
 	h.tcp(web, podAddr(member), 5432)

@@ -10,7 +10,7 @@ import (
 
 // Rules for nodes and the API server still apply after nodes are replaced.
 func TestNodePeers(t *testing.T) {
-	h := newShopHistory()
+	h := newShopTraffic()
 	layout := func(control, worker string) {
 		node := func(addr, labels string) identity.NodeInfo {
 			return identity.NodeInfo{Labels: labelsOf(labels), Addrs: []netip.Addr{netip.MustParseAddr(addr)}}
@@ -64,7 +64,7 @@ func TestBaselineKnowsNewNodes(t *testing.T) {
 
 func TestPortlessProtocol(t *testing.T) {
 	const vrrp = 112
-	h := newShopHistory()
+	h := newShopTraffic()
 	h.owned(10, "", "lb", "app=lb")
 	h.owned(11, "", "lb", "app=lb")
 	h.call(podAddr(10), podAddr(11), vrrp, 0)
@@ -86,7 +86,7 @@ func TestOwnNodeCallsNodePort(t *testing.T) {
 		"nobody":        {answer: "nobody", asked: true},
 		"local traffic": {localTraffic: true, allowed: true},
 	} {
-		h := newShopHistory()
+		h := newShopTraffic()
 		h.ix.SetNodeInfo("node-b", &identity.NodeInfo{Addrs: []netip.Addr{netip.MustParseAddr(otherNode)}})
 		h.ix.SetServices([]identity.KubeService{{
 			Namespace: "shop", Name: "web", Selector: labelsOf("app=web"), Addrs: []netip.Addr{netip.MustParseAddr("10.96.0.8")},
@@ -114,7 +114,7 @@ func TestOwnNodeCallsClusterIP(t *testing.T) {
 		"probe":               {probe: true},
 		"only local backends": {internalLocal: true},
 	} {
-		h := newShopHistory()
+		h := newShopTraffic()
 		h.ix.SetNodeInfo("node-b", &identity.NodeInfo{Addrs: []netip.Addr{netip.MustParseAddr(otherNode)}})
 		h.ix.SetServices([]identity.KubeService{{
 			Namespace: "shop", Name: "web", Selector: labelsOf("app=web"), Addrs: []netip.Addr{netip.MustParseAddr("10.96.0.8")},
@@ -135,7 +135,7 @@ func TestOwnNodeCallsClusterIP(t *testing.T) {
 
 // TestClientNextToAnotherWorkload verifies that a container on the LAN does not suppress the question about LAN clients.
 func TestClientNextToAnotherWorkload(t *testing.T) {
-	h := newShopHistory()
+	h := newShopTraffic()
 	h.pod("shop/web-1", "app=web", podAddr(10))
 	h.pod("other/macvlan-1", "app=macvlan", "192.168.1.53")
 	h.call("192.168.1.7", podAddr(10), identity.TCP, 8080)

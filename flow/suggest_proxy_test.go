@@ -14,8 +14,8 @@ const (
 	proxyID   = "proxy:edge/proxy"
 )
 
-// proxied returns a history in which edge/proxy calls one backend. labels are those of the backend.
-func proxied(backend, labels string, published bool) *shopHistory {
+// proxied returns traffic in which edge/proxy calls one backend. labels are those of the backend.
+func proxied(backend, labels string, published bool) *shopTraffic {
 	h := sharedBy("shop")
 	h.pod("edge/proxy-1", "app=proxy", proxyAddr)
 	h.pod(backend, labels, "10.1.0.12")
@@ -30,7 +30,7 @@ func TestProxyIsRecognized(t *testing.T) {
 	declared := Options{RouteParents: map[identity.Service][]string{{Namespace: "edge", Name: "proxy"}: {"IngressClass public"}}}
 	for _, tt := range []struct {
 		name    string
-		history *shopHistory
+		traffic *shopTraffic
 		options Options
 		sign    string // empty: no question
 	}{
@@ -41,7 +41,7 @@ func TestProxyIsRecognized(t *testing.T) {
 		{"no outside clients", proxied("blog/site-1", "app=site", false), Options{}, ""},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			questions := tt.history.propose(t, tt.options).Questions
+			questions := tt.traffic.propose(t, tt.options).Questions
 			i := slices.IndexFunc(questions, func(q api.Question) bool { return q.ID == proxyID })
 			if i < 0 != (tt.sign == "") || i >= 0 && !strings.Contains(questions[i].Text, tt.sign) {
 				t.Errorf("questions: %+v; want the sign %q", questions, tt.sign)

@@ -24,7 +24,7 @@ func answer(list ...string) Options {
 	return Options{Answers: answers}
 }
 
-func (h *shopHistory) propose(t *testing.T, o Options) api.Proposal {
+func (h *shopTraffic) propose(t *testing.T, o Options) api.Proposal {
 	t.Helper()
 	p, err := Propose(Suggest(replay(t, h.log, Limits{}).Edges(), h.view, o))
 	if err != nil {
@@ -34,7 +34,7 @@ func (h *shopHistory) propose(t *testing.T, o Options) api.Proposal {
 }
 
 // allows evaluates a TCP connection between two addresses.
-func (h *shopHistory) allows(set *policy.Set, client, server string, port uint16) bool {
+func (h *shopTraffic) allows(set *policy.Set, client, server string, port uint16) bool {
 	c := policy.Connection{Client: h.view.Peer(netip.MustParseAddr(client)), Server: h.view.Peer(netip.MustParseAddr(server))}
 	c.Protocol = identity.TCP
 	c.Port = port
@@ -46,9 +46,9 @@ const (
 	strangerAddr = "10.1.0.99" // a pod without traffic and without a policy
 )
 
-// sharedBy returns a history in which one client from each of the namespaces calls shop/db.
-func sharedBy(namespaces ...string) *shopHistory {
-	h := newShopHistory()
+// sharedBy returns traffic in which one client from each of the namespaces calls shop/db.
+func sharedBy(namespaces ...string) *shopTraffic {
+	h := newShopTraffic()
 	h.pod("shop/db-1", "app=db", dbAddr)
 	h.pod("staging/api-1", "app=api", strangerAddr)
 	for i, namespace := range namespaces {
@@ -59,8 +59,8 @@ func sharedBy(namespaces ...string) *shopHistory {
 	return h
 }
 
-// visitedBy returns a history in which outside clients call shop/db.
-func visitedBy(clients ...string) *shopHistory {
+// visitedBy returns traffic in which outside clients call shop/db.
+func visitedBy(clients ...string) *shopTraffic {
 	h := sharedBy("shop")
 	for _, a := range clients {
 		h.call(a, dbAddr, identity.TCP, 5432)
@@ -75,8 +75,8 @@ func addresses(format string, n int) (out []string) {
 	return out
 }
 
-// scraped returns a history in which monitoring/scraper calls six services on port 9100.
-func scraped() *shopHistory {
+// scraped returns traffic in which monitoring/scraper calls six services on port 9100.
+func scraped() *shopTraffic {
 	h := sharedBy()
 	h.pod("monitoring/scraper-1", "app=scraper", "10.1.0.11")
 	for i, a := range addresses("10.1.0.2%d", 6) {
@@ -102,7 +102,7 @@ func TestQuestions(t *testing.T) {
 	one := visitedBy("198.51.100.66")
 	for _, tt := range []struct {
 		name          string
-		history       *shopHistory
+		traffic       *shopTraffic
 		options       Options
 		open          []string // the IDs of the open questions
 		allow, refuse []string
@@ -127,7 +127,7 @@ func TestQuestions(t *testing.T) {
 		{"a scraper of any port", scraped(), answer(scraper + "=all"), nil, []string{target, newTarget, newPort}, nil},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			p := tt.history.propose(t, tt.options)
+			p := tt.traffic.propose(t, tt.options)
 			var open []string
 			for _, q := range p.Questions {
 				if q.Open() {
@@ -142,15 +142,15 @@ func TestQuestions(t *testing.T) {
 				var from, to string
 				var port uint16
 				fmt.Sscan(call, &from, &to, &port)
-				if got := tt.history.allows(set, from, to, port); got != slices.Contains(tt.allow, call) {
+				if got := tt.traffic.allows(set, from, to, port); got != slices.Contains(tt.allow, call) {
 					t.Errorf("%s: allowed is %v:\n%s", call, got, p.YAML)
 				}
 			}
 			// The policies record the answers, so that generating again without them changes nothing.
-			if diff := cmp.Diff(p, tt.history.propose(t, Options{Active: set})); diff != "" {
+			if diff := cmp.Diff(p, tt.traffic.propose(t, Options{Active: set})); diff != "" {
 				t.Errorf("generated again (-first +second):\n%s", diff)
 			}
-			narrow := tt.history.propose(t, Options{Active: set, ObservedOnly: true})
+			narrow := tt.traffic.propose(t, Options{Active: set, ObservedOnly: true})
 			if rules := beyondObserved(narrow); len(rules) > 0 || strings.Contains(narrow.YAML, "network: world") || strings.Contains(narrow.YAML, "{}") {
 				t.Errorf("ObservedOnly wrote %q:\n%s", rules, narrow.YAML)
 			}

@@ -11,7 +11,7 @@ import (
 func TestPortlessReplies(t *testing.T) {
 	const gre, esp = 47, 50
 	gateway, router, remote := podAddr(10), podAddr(11), "203.0.113.9"
-	h := newShopHistory()
+	h := newShopTraffic()
 	h.owned(10, "", "gateway", "app=gateway")
 	h.owned(11, "", "router", "app=router")
 	h.call(gateway, router, gre, 0)

@@ -78,7 +78,7 @@ func TestResolversOfEndedService(t *testing.T) {
 		"a neighbour's": {own: []netip.Addr{netip.MustParseAddr("192.0.2.53")}, neighbours: named, needsRule: true},
 		"not known":     {neighbours: named, needsRule: true},
 	} {
-		h := newShopHistory()
+		h := newShopTraffic()
 		upsert := func(name, addr string, resolvers []netip.Addr) {
 			h.ix.Upsert(identity.Workload{
 				ID: name, Namespace: "shop", Name: name, Service: identity.Service{Namespace: "shop", Name: name}, Labels: labelsOf("app=" + name),

@@ -59,7 +59,7 @@ func shopNames(t *testing.T) (out []string) {
 	return out
 }
 
-// shop is a demo shop with workloads, addresses and a history that uses every true edge.
+// shop is a demo shop with workloads, addresses and traffic that uses every true edge.
 type shop struct {
 	truth truth
 	view  *identity.View

@@ -204,7 +204,7 @@ func (ix *Index) markClaimantsLocked(a netip.Addr, stale map[*record]bool) {
 	}
 }
 
-// endOwnershipLocked moves the owner of an address to the history. next is its successor, or nil.
+// endOwnershipLocked moves the owner of an address to the former owners. next is its successor, or nil.
 func (ix *Index) endOwnershipLocked(a netip.Addr, old currentOwner, next *record) {
 	until := ix.now()
 	if next != nil {

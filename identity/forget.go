@@ -56,7 +56,7 @@ func (m *registry) deleteLocked(s Service) {
 }
 
 // expire removes the ownerships that ended before the given time, but always keeps the newest minFormer ownerships.
-func (h *history) expire(before time.Time) {
+func (h *formerOwners) expire(before time.Time) {
 	if h.added <= minFormer {
 		return
 	}

@@ -44,7 +44,7 @@ type Index struct {
 	groups     map[spaceName][]*record  // by namespace and name
 	claims     map[netip.Addr][]*record // all claims, including lost ones
 	owners     map[netip.Addr]currentOwner
-	past       history
+	past       formerOwners
 	reused     map[netip.Addr]bool // addresses that a Service may still forward to on behalf of a former owner
 	liveNodes  map[string]bool     // see SetLiveNodes
 	interned   interned            // data that workloads share
@@ -84,7 +84,7 @@ func NewIndex(node string) *Index {
 		groups:     map[spaceName][]*record{},
 		claims:     map[netip.Addr][]*record{},
 		owners:     map[netip.Addr]currentOwner{},
-		past:       newHistory(),
+		past:       newFormerOwners(),
 		interned:   newInterned(),
 		registry:   newRegistry(),
 		spaces:     map[string]Labels{},

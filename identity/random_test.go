@@ -102,7 +102,7 @@ func TestAgainstSlowList(t *testing.T) {
 				w := Workload{ID: fmt.Sprintf("w%d", step), Namespace: "x", Name: fmt.Sprintf("n%d", step), Source: Source(1 + r.IntN(4)), Since: base.Add(time.Duration(r.IntN(30)) * time.Second)}
 				for range 1 + r.IntN(2) {
 					a := netip.AddrFrom4([4]byte{10, 0, 0, byte(r.IntN(12))})
-					if tenures[a] < maxFormer && !slices.Contains(w.Addrs, a) { // stay within the limit of the history
+					if tenures[a] < maxFormer && !slices.Contains(w.Addrs, a) { // stay within the limit of former owners
 						tenures[a]++
 						w.Addrs = append(w.Addrs, a)
 					}
@@ -216,9 +216,9 @@ func TestMergesCohere(t *testing.T) {
 	}
 }
 
-// The history of former owners stays within its limits under churn.
+// The former owners stay within their limits under churn.
 func TestPastIsBounded(t *testing.T) {
-	h := newHistory()
+	h := newFormerOwners()
 	for i := range maxPast * 3 {
 		for range maxFormer + 2 {
 			h.add(netip.AddrFrom4([4]byte{10, byte(i >> 16), byte(i >> 8), byte(i)}), ownership{})

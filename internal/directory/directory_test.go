@@ -208,12 +208,12 @@ func TestLifeAndKind(t *testing.T) {
 	s := service(name)
 	deployment := "pod-template-hash=7d9f8b6c5"
 	now := time.Now()
-	called := func(h *host) { h.History.LastCalls[s] = now }
+	called := func(h *host) { h.Activity.LastCalls[s] = now }
 	named := func(h *host) { h.Named = []identity.Service{s} }
-	forgotten := func(h *host) { h.History.Forgotten = func(identity.Service) bool { return true } }
-	deleted := func(h *host) { h.History.LacksNamespace = func(string) bool { return true } }
-	selected := func(h *host) { h.History.HasPolicy = func(*identity.Workload) bool { return true } }
-	later := func(h *host) { h.History.Now = now.Add(GoneAfter + time.Hour) }
+	forgotten := func(h *host) { h.Activity.Forgotten = func(identity.Service) bool { return true } }
+	deleted := func(h *host) { h.Activity.LacksNamespace = func(string) bool { return true } }
+	selected := func(h *host) { h.Activity.HasPolicy = func(*identity.Workload) bool { return true } }
+	later := func(h *host) { h.Activity.Now = now.Add(GoneAfter + time.Hour) }
 	cronJob := func(h *host) { h.CronJobs = []identity.Workload{{Service: s}} }
 	runs := func(labels ...string) func(*host) { return func(h *host) { h.start(name, labels...) } }
 	ran := func(labels ...string) func(*host) { return func(h *host) { h.ran(name, labels...) } }
@@ -241,7 +241,7 @@ func TestLifeAndKind(t *testing.T) {
 		{"only a mode", []func(*host){named}, "announced"},
 	} {
 		h := newHost()
-		h.History = &History{Now: now, LastCalls: map[identity.Service]time.Time{}}
+		h.Activity = &Activity{Now: now, LastCalls: map[identity.Service]time.Time{}}
 		for _, step := range tt.steps {
 			step(h)
 		}

@@ -18,14 +18,14 @@ type Snapshot struct {
 	CronJobs []identity.Workload // one for each
 	OnHost   []identity.Workload // the running containers in this node's network that View lacks
 	Sharers  map[string][]string // by the ID of the workload whose network they use; see [SharerNames]
-	History  *History            // without it, no service is gone
+	Activity *Activity           // without it, no service is gone
 
 	// AskSharers returns further Sharers, which are costly to find. It may be nil. See [Directory.Complete].
 	AskSharers func() map[string][]string
 }
 
-// History has the facts that decide whether a stopped service is gone.
-type History struct {
+// Activity has the facts that decide whether a stopped service is gone.
+type Activity struct {
 	Now time.Time
 	// LastCalls has, for each service with an edge, when one was last used or decided.
 	LastCalls map[identity.Service]time.Time
@@ -91,8 +91,8 @@ type facts struct {
 
 func (s *Snapshot) entries() []Entry {
 	var lastCalls map[identity.Service]time.Time
-	if s.History != nil {
-		lastCalls = s.History.LastCalls
+	if s.Activity != nil {
+		lastCalls = s.Activity.LastCalls
 	}
 	all := s.gather(lastCalls)
 	resolvers := Resolvers(s.View, s.Queried)
@@ -232,7 +232,7 @@ func addFronts(view *identity.View, all map[identity.Service]*facts) {
 
 // isGone reports whether a service without workloads is not expected to run again.
 func (s *Snapshot) isGone(f *facts, lastCall time.Time, called bool) bool {
-	h := s.History
+	h := s.Activity
 	if h == nil || f.cronJob {
 		return false
 	}
@@ -254,7 +254,7 @@ func (s *Snapshot) isGone(f *facts, lastCall time.Time, called bool) bool {
 
 // isRemoved reports whether the user has forgotten a service, or deleted its namespace.
 func (s *Snapshot) isRemoved(service identity.Service, called bool) bool {
-	h := s.History
+	h := s.Activity
 	forgotten := !called && h.Forgotten != nil && h.Forgotten(service)
 	return forgotten || (h.LacksNamespace != nil && h.LacksNamespace(service.Namespace))
 }

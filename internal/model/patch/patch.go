@@ -35,7 +35,7 @@ type Source struct {
 	Now      time.Time
 	Edges    []flow.Edge          // recorded or declared
 	Services *directory.Directory // of State.View; nil means the services that State knows
-	History  *identity.Index      // has the former owners of addresses; may be nil
+	Owners   *identity.Index      // has the former owners of addresses; may be nil
 
 	// Resolutions returns what the workloads of a service know about the hosts that match a pattern. It may be nil.
 	Resolutions func(client identity.Service, pattern string) []resolve.Resolution

@@ -57,7 +57,7 @@ func (b *Builder) IsPodAddress(a netip.Addr) bool {
 			latest = e
 		}
 	}
-	return resolve.WasUsedByPod(latest) || (s.History != nil && resolve.PodHadSince(s.History, a, latest.Last, s.Now))
+	return resolve.WasUsedByPod(latest) || (s.Owners != nil && resolve.PodHadSince(s.Owners, a, latest.Last, s.Now))
 }
 
 // refusesVacant reports whether a name is the vacant address of a pod, and then adds an obstacle. A CIDR is taken at its word.

@@ -42,6 +42,6 @@ func WasUsedByPod(e *flow.Edge) bool {
 }
 
 // PodHadSince reports whether a pod is known to have had an address at any time from since until now.
-func PodHadSince(history *identity.Index, a netip.Addr, since, now time.Time) bool {
-	return a.IsValid() && history.NameWithin(a, since.Add(-Lingering), now).Kind == identity.Pod
+func PodHadSince(owners *identity.Index, a netip.Addr, since, now time.Time) bool {
+	return a.IsValid() && owners.NameWithin(a, since.Add(-Lingering), now).Kind == identity.Pod
 }

@@ -117,7 +117,7 @@ func New(e env.Env, host *hostnet.Monitor, desired *desired.State, setup *netset
 		monitoring:    monitoring{env: e, namesDirty: routine.NewFlusher()},
 		metrics:       newMetrics(),
 	}
-	dp.monitoring.lookups = lookups.NewHistory(e.Store, e.Ledger, e.Now, dp.monitoring.namesDirty.Mark)
+	dp.monitoring.lookups = lookups.NewNameLog(e.Store, e.Ledger, e.Now, dp.monitoring.namesDirty.Mark)
 	dp.monitoring.tampering.Setup = setup
 	dp.monitoring.logs.IsProbe = dp.monitoring.probes.IsProbe
 	dp.protector.MACs = dp.macsOf

@@ -46,7 +46,7 @@ type monitoring struct {
 	tampering  tamper.Node
 	probes     probes.Tracer
 	namesDirty routine.Flusher
-	lookups    *lookups.History
+	lookups    *lookups.NameLog
 }
 
 // createMonitors connects the monitors of a new workload.

@@ -19,15 +19,15 @@ const (
 	startPeriod = 2 * time.Minute
 )
 
-// history is the baseline of services that were never in mode learn. It is derived from the edges of the cluster, so
+// derivedBaseline is the baseline of services that were never in mode learn. It is derived from the edges of the cluster, so
 // it is the same on every node and needs no storage. It is immutable.
-type history struct {
-	services map[identity.Service]serviceHistory
+type derivedBaseline struct {
+	services map[identity.Service]serviceStart
 	edges    map[uint64]bool // the allowed edges by edgeHash; true if accepted in review
 	pools    []flow.Pool     // of allowed edges
 }
 
-type serviceHistory struct {
+type serviceStart struct {
 	since     time.Time // of its first edge
 	adopted   bool      // it was running before it was observed
 	startSeen time.Time // when its first observed start was noticed; zero: not yet
@@ -38,9 +38,9 @@ var edgeSeed = maphash.MakeSeed()
 // edgeHash returns a hash that is stored instead of the key to save memory, because a key is twenty times larger.
 func edgeHash(k flow.Key) uint64 { return maphash.Comparable(edgeSeed, k.AnyNode()) }
 
-// next builds a new history from the edges of a review. It keeps the times of first starts from h.
-func (h *history) next(edges []flow.Edge, now time.Time) *history {
-	out := &history{services: map[identity.Service]serviceHistory{}, edges: map[uint64]bool{}}
+// next builds a new baseline from the edges of a review. It keeps the times of first starts from h.
+func (h *derivedBaseline) next(edges []flow.Edge, now time.Time) *derivedBaseline {
+	out := &derivedBaseline{services: map[identity.Service]serviceStart{}, edges: map[uint64]bool{}}
 	for i := range edges {
 		e := &edges[i]
 		if e.Allowed() || e.Decision.Accepted {
@@ -70,7 +70,7 @@ func (h *history) next(edges []flow.Edge, now time.Time) *history {
 
 // IsNew reports whether a service is in its first period, in which it is learned from in any mode.
 func (ob *Observer) IsNew(s identity.Service) bool {
-	since := ob.history.Load().services[s].since
+	since := ob.derivedBaseline.Load().services[s].since
 	return since.IsZero() || ob.now().Sub(since) < firstPeriod
 }
 
@@ -83,7 +83,7 @@ func (ob *Observer) TeachesItself(s identity.Service) bool {
 
 // isUsual reports whether an allowed connection needs no alert although the locked baseline of a service lacks its edge.
 func (ob *Observer) isUsual(c *Call, k flow.Key, lackedBy identity.Service) bool {
-	h := ob.history.Load()
+	h := ob.derivedBaseline.Load()
 	accepted, allowed := h.edges[edgeHash(k)]
 	if accepted || slices.ContainsFunc(h.pools, func(p flow.Pool) bool { return p.Contains(k) }) {
 		return true
@@ -101,7 +101,7 @@ func (ob *Observer) isUsual(c *Call, k flow.Key, lackedBy identity.Service) bool
 
 // isFirstStart reports whether a pod is starting, and is the first of an adopted service whose start is observed.
 // The learning progress asks the user for such a restart, so the connections of that start must raise no alert.
-func (h *history) isFirstStart(w *identity.Workload, at time.Time) bool {
+func (h *derivedBaseline) isFirstStart(w *identity.Workload, at time.Time) bool {
 	if w == nil || w.Adopted || at.Sub(w.Since) > startPeriod {
 		return false
 	}

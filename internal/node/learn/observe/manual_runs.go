@@ -53,7 +53,7 @@ func (ob *Observer) mayBeAdvisedRun(c *alert.Case) bool {
 	if c.Record.Time.Sub(w.Since) > advisedPeriod || byRule(c.Decision.Egress) || byRule(c.Decision.Ingress) {
 		return false
 	}
-	since := ob.history.Load().services[w.Service].since
+	since := ob.derivedBaseline.Load().services[w.Service].since
 	firstRun := since.IsZero() || since.After(w.Since.Add(-startPeriod))
 	refused := c.Server.Kind == identity.Pod && !c.Answered
 	return firstRun && !refused && !isForeign(c.Process) && !flow.IsMetadata(c.Sighting.Key.Server)

@@ -54,7 +54,7 @@ type Observer struct {
 	hooks     Hooks
 
 	review          review
-	history         atomic.Pointer[history] // as of the last review
+	derivedBaseline atomic.Pointer[derivedBaseline] // as of the last review
 	routineSent     routineSent
 	workedElsewhere workedElsewhere
 	udpRequests     udpRequests
@@ -163,7 +163,7 @@ func New(e env.Env, desired *desired.State, setup *netsetup.Baseline, dp *datapl
 		Learning:   func(s identity.Service) bool { return ob.desired.ModesWithoutSwitch().Of(s) == policy.Learn },
 	})
 	ob.volumes.kept = ledger.Register(e.Ledger, "volumes", weekRules)
-	ob.history.Store(&history{})
+	ob.derivedBaseline.Store(&derivedBaseline{})
 	return ob
 }
 

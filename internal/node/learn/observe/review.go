@@ -121,7 +121,7 @@ func (ob *Observer) reviewLocked() {
 	rv.next = time.Now().Add(reviewShare * time.Since(began))
 }
 
-// updateHolds reviews the edges of the cluster, and applies the result to the graph, the baseline and the history.
+// updateHolds reviews the edges of the cluster, and applies the result to the graph, the baseline and the derived baseline.
 func (ob *Observer) updateHolds() (newlyHeld []flow.Edge, probes []flow.Probe) {
 	edges := ob.UnreviewedEdges().Edges()
 	view := ob.index.View()
@@ -145,6 +145,6 @@ func (ob *Observer) updateHolds() (newlyHeld []flow.Edge, probes []flow.Probe) {
 		}
 	}
 	ob.Baseline.Hold(masked)
-	ob.history.Store(ob.history.Load().next(edges, ob.now()))
+	ob.derivedBaseline.Store(ob.derivedBaseline.Load().next(edges, ob.now()))
 	return newlyHeld, probes
 }

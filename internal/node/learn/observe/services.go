@@ -13,7 +13,7 @@ import (
 // edges are those of the whole cluster.
 func (ob *Observer) ServiceSnapshot(view *identity.View, edges []flow.Edge) directory.Snapshot {
 	current := ob.desired.Snapshot()
-	history := &directory.History{
+	activity := &directory.Activity{
 		Now:            ob.now(),
 		LastCalls:      map[identity.Service]time.Time{},
 		Forgotten:      ob.IsForgotten,
@@ -24,11 +24,11 @@ func (ob *Observer) ServiceSnapshot(view *identity.View, edges []flow.Edge) dire
 		e := &edges[i]
 		for _, end := range []flow.End{e.Client, e.Server} {
 			if end.Kind == identity.Pod {
-				history.LastCalls[end.Service] = ordered.Later(history.LastCalls[end.Service], ordered.Later(e.Last, e.Decision.At))
+				activity.LastCalls[end.Service] = ordered.Later(activity.LastCalls[end.Service], ordered.Later(e.Last, e.Decision.At))
 			}
 		}
 	}
-	return directory.Snapshot{View: view, Queried: flow.Queried(edges), Named: current.NamedServices(history.Now), History: history}
+	return directory.Snapshot{View: view, Queried: flow.Queried(edges), Named: current.NamedServices(activity.Now), Activity: activity}
 }
 
 // services returns the directory that tells which ends of the cluster's edges are gone.

@@ -53,27 +53,27 @@ func (ob *Observer) recentPeers(w dataplane.Workload, workload *identity.Workloa
 	return out
 }
 
-// note adds n bytes to the history of a service. It returns the usual volume, and whether n is unusual.
+// note adds n bytes to the past volumes of a service. It returns the usual volume, and whether n is unusual.
 func (v *volumes) note(s identity.Service, t alert.VolumeTest, n uint64, now time.Time) (usual uint64, unusual bool) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	history := v.byService[s.String()]
-	if history == nil {
+	past := v.byService[s.String()]
+	if past == nil {
 		if len(v.byService) >= maxVolumes {
 			return 0, false
 		}
 		if v.byService == nil {
 			v.byService = map[string]*alert.Volumes{}
 		}
-		history = &alert.Volumes{}
-		v.byService[s.String()] = history
+		past = &alert.Volumes{}
+		v.byService[s.String()] = past
 		v.dirty = true
 	}
-	before := history.Most(now)
-	v.exchangeLocked(s.String(), history)
-	usual, unusual = history.Note(t, n, now)
-	v.exchangeLocked(s.String(), history)
-	if history.Most(now) > before+before/10 { // smaller increases are not worth a write
+	before := past.Most(now)
+	v.exchangeLocked(s.String(), past)
+	usual, unusual = past.Note(t, n, now)
+	v.exchangeLocked(s.String(), past)
+	if past.Most(now) > before+before/10 { // smaller increases are not worth a write
 		v.dirty = true
 	}
 	return usual, unusual

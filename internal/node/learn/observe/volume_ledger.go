@@ -36,10 +36,10 @@ func (w week) until() time.Time {
 }
 
 // exchangeLocked merges the volumes of a service with the ledger, to which it adds only days with a significant increase.
-func (v *volumes) exchangeLocked(service string, history *alert.Volumes) {
+func (v *volumes) exchangeLocked(service string, past *alert.Volumes) {
 	kept := v.kept.Get(service)
 	var news week
-	for i, d := range history.Days {
+	for i, d := range past.Days {
 		if d.Most >= minKeptVolume && (d.Day > kept[i].Day || (d.Day == kept[i].Day && d.Most > kept[i].Most+kept[i].Most/10)) {
 			news[i] = d
 		}
@@ -47,5 +47,5 @@ func (v *volumes) exchangeLocked(service string, history *alert.Volumes) {
 	if news != (week{}) {
 		v.kept.Add(service, news)
 	}
-	history.Days = kept.with(history.Days)
+	past.Days = kept.with(past.Days)
 }

@@ -98,7 +98,7 @@ func (q *Service) checkOtherEngines(ctx context.Context, b *patch.Builder, curre
 func (q *Service) patchSource() patch.Source {
 	c := q.Config.Cluster
 	signed := c != nil && (c.Unsigned == config.UnsignedRefuse || c.Unsigned == config.UnsignedAlert)
-	return patch.Source{State: q.Desired.Snapshot().At(q.Index.View()), History: q.Index, Now: q.Now(), Signed: signed}
+	return patch.Source{State: q.Desired.Snapshot().At(q.Index.View()), Owners: q.Index, Now: q.Now(), Signed: signed}
 }
 
 func (q *Service) selectAlerts(r *api.PatchRequest, subjects []string) ([]alert.Alert, error) {

@@ -57,7 +57,7 @@ func mergeRecords(a, b Record) Record {
 }
 
 // addToLedger adds to the ledger what that lacks of some records. A nil record was evicted.
-func (h *History) addToLedger(records map[string]*Record) {
+func (h *NameLog) addToLedger(records map[string]*Record) {
 	if h.kept == nil {
 		return
 	}
@@ -81,7 +81,7 @@ func (h *History) addToLedger(records map[string]*Record) {
 }
 
 // Kept returns the records of all nodes, including removed ones, by service. The caller must not modify their names.
-func (h *History) Kept() map[string]*Record {
+func (h *NameLog) Kept() map[string]*Record {
 	out := map[string]*Record{}
 	for service, r := range h.kept.All() {
 		out[service] = &r
@@ -90,7 +90,7 @@ func (h *History) Kept() map[string]*Record {
 }
 
 // has reports whether any node has recorded a name with an outcome.
-func (h *History) has(service, name string, list outcome) bool {
+func (h *NameLog) has(service, name string, list outcome) bool {
 	if kept := h.kept.Get(service); !(*list(&kept))[name].IsZero() {
 		return true
 	}

@@ -13,12 +13,12 @@ import (
 func TestLookupsOfRemovedNode(t *testing.T) {
 	now := time.Now()
 	clock := func() time.Time { return now }
-	newNode := func() (*History, *ledger.Ledger) {
+	newNode := func() (*NameLog, *ledger.Ledger) {
 		e := envtest.New(t, clock)
 		l := ledger.New(e.Store, e.Hub, slog.New(slog.DiscardHandler), clock)
-		return NewHistory(e.Store, l, clock, func() {}), l
+		return NewNameLog(e.Store, l, clock, func() {}), l
 	}
-	store := func(h *History) {
+	store := func(h *NameLog) {
 		if err := h.Store(); err != nil {
 			t.Fatal(err)
 		}

@@ -134,18 +134,18 @@ func (w *Watcher) takeDue(now time.Time, readsResponses bool) (out []Denied) {
 		if d.short != "" && (!readsResponses || w.isNeighborLocked(d.short)) {
 			return true // the search may have succeeded, or was for a service that is not ready
 		}
-		return !w.deniesLocked(d.name) || (!d.exists && (w.history.neverExisted(service, d.name) || w.isOptionalLocked(d)))
+		return !w.deniesLocked(d.name) || (!d.exists && (w.nameLog.neverExisted(service, d.name) || w.isOptionalLocked(d)))
 	})
 	w.denials.group(list)
 
 	for _, d := range list {
 		if d.stopped {
-			w.history.stopped.Add(1)
+			w.nameLog.stopped.Add(1)
 		} else {
-			w.history.passed.Add(1)
+			w.nameLog.passed.Add(1)
 		}
 		if (d.exists || !d.answered) && !w.rules.Quarantined { // otherwise protect would ask whether to allow the name
-			w.history.add(service, d.name, requested)
+			w.nameLog.add(service, d.name, requested)
 		}
 		by := w.rules.DeniedBy(d.name)
 		l := alert.Lookup{
@@ -168,13 +168,13 @@ func (w *Watcher) takeDue(now time.Time, readsResponses bool) (out []Denied) {
 // mayBeCachedLocked reports whether the workload may have the answer for a full name. A caching library then queries only
 // the name's expansions, because the filter's NXDOMAIN cannot be cached.
 func (w *Watcher) mayBeCachedLocked(name string) bool {
-	return strings.Contains(name, ".") && (w.rules.Active.IsInternal(name) || w.history.existed(w.me.Service.String(), name))
+	return strings.Contains(name, ".") && (w.rules.Active.IsInternal(name) || w.nameLog.existed(w.me.Service.String(), name))
 }
 
 // isOptionalLocked reports whether a library looked up a name only for the optional settings of a host. That needs no
 // alert if the host is allowed, or gets an alert of its own, unless the service is known to have such settings.
 func (w *Watcher) isOptionalLocked(d denial) bool {
-	if d.host == "" || w.history.existed(w.me.Service.String(), d.name) {
+	if d.host == "" || w.nameLog.existed(w.me.Service.String(), d.name) {
 		return false
 	}
 	return d.hostQueried || !w.deniesLocked(d.host)

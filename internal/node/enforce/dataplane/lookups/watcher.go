@@ -21,7 +21,7 @@ import (
 // Follow are for the goroutine of the workload; the others are safe for concurrent use.
 type Watcher struct {
 	scope   monitor.Scope
-	history *History
+	nameLog *NameLog
 	aliases *aliases.Table
 	owner   Owner
 
@@ -56,8 +56,8 @@ type Owner interface {
 }
 
 // New returns the Watcher of a workload.
-func New(scope monitor.Scope, history *History, aliases *aliases.Table, owner Owner) *Watcher {
-	return &Watcher{scope: scope, history: history, aliases: aliases, owner: owner, open: scope.Record().OpenLookups}
+func New(scope monitor.Scope, nameLog *NameLog, aliases *aliases.Table, owner Owner) *Watcher {
+	return &Watcher{scope: scope, nameLog: nameLog, aliases: aliases, owner: owner, open: scope.Record().OpenLookups}
 }
 
 // SetRules is the part of Filter that needs no kernel.
@@ -110,7 +110,7 @@ func (w *Watcher) OnResponse(response []byte) {
 	if denied {
 		// Its alert waits for the end of the search, but a list that is activated before then must not lack it.
 		if l.Exists && !resolve.IsProbeLookup(w.me, l.Name) {
-			w.history.add(w.me.Service.String(), l.Name, requested)
+			w.nameLog.add(w.me.Service.String(), l.Name, requested)
 		}
 		return
 	}
@@ -128,7 +128,7 @@ func (w *Watcher) OnResponse(response []byte) {
 	}
 	for _, name := range names {
 		if !w.rules.Active.IsInternal(name) && w.rules.DeniedBy(name) == nil {
-			w.history.add(w.me.Service.String(), name, list)
+			w.nameLog.add(w.me.Service.String(), name, list)
 		}
 	}
 }
@@ -158,7 +158,7 @@ func (w *Watcher) Applied(*firewall.Namespace) {
 	}
 	if service := me.Service.String(); service != w.startedAs {
 		w.startedAs = service
-		w.history.started(service)
+		w.nameLog.started(service)
 	}
 }
 

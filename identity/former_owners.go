@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// The history keeps at most maxFormer former owners for each of at most maxPast addresses.
+// The index keeps at most maxFormer former owners for each of at most maxPast addresses.
 const (
 	maxFormer = 4
 	maxPast   = 32_768
@@ -18,18 +18,18 @@ type ownership struct {
 	from, until time.Time
 	network     string
 	restored    bool   // the entry was loaded from the store, so it predates this run of the daemon
-	serial      uint64 // the value of history.added after this entry was added
+	serial      uint64 // the value of formerOwners.added after this entry was added
 }
 
-// history keeps the previous owners of addresses, so that a packet is attributed to the owner at its time. The oldest
+// formerOwners keeps the previous owners of addresses, so that a packet is attributed to the owner at its time. The oldest
 // addresses are evicted first.
-type history struct {
+type formerOwners struct {
 	former map[netip.Addr][]ownership // oldest first
 	order  []netip.Addr               // the keys of former in order of insertion, starting at head
 	head   int
 	added  uint64 // the number of ownerships ever added
 
-	restored time.Time // when the history was restored from the store; a current owner may have had its address before that
+	restored time.Time // when they were restored from the store; a current owner may have had its address before that
 }
 
 // FormerOwner is a workload that owned an address during a period.
@@ -103,11 +103,11 @@ func earlier(a, b time.Time) time.Time {
 	return a
 }
 
-func newHistory() history { return history{former: map[netip.Addr][]ownership{}} }
+func newFormerOwners() formerOwners { return formerOwners{former: map[netip.Addr][]ownership{}} }
 
-func (h *history) of(a netip.Addr) []ownership { return h.former[a] }
+func (h *formerOwners) of(a netip.Addr) []ownership { return h.former[a] }
 
-func (h *history) add(a netip.Addr, t ownership) {
+func (h *formerOwners) add(a netip.Addr, t ownership) {
 	h.added++
 	t.serial = h.added
 	list, known := h.former[a]

@@ -47,8 +47,8 @@ func found(r *Record) *map[string]time.Time     { return &r.Found }
 func absent(r *Record) *map[string]time.Time    { return &r.Absent }
 func requested(r *Record) *map[string]time.Time { return &r.Requested }
 
-// History has the records of the services of one node. It is safe for concurrent use.
-type History struct {
+// NameLog has the records of the services of one node. It is safe for concurrent use.
+type NameLog struct {
 	store   *store.Store
 	kept    *ledger.Table[Record]
 	now     func() time.Time
@@ -61,14 +61,14 @@ type History struct {
 	unstored map[string]bool
 }
 
-// NewHistory returns an empty History, which calls changed when [History.Store] has something to write.
-func NewHistory(s *store.Store, l *ledger.Ledger, now func() time.Time, changed func()) *History {
-	return &History{store: s, kept: ledger.Register(l, "lookups", keptRules(now)), now: now, changed: changed,
+// NewNameLog returns an empty NameLog, which calls changed when [NameLog.Store] has something to write.
+func NewNameLog(s *store.Store, l *ledger.Ledger, now func() time.Time, changed func()) *NameLog {
+	return &NameLog{store: s, kept: ledger.Register(l, "lookups", keptRules(now)), now: now, changed: changed,
 		records: map[string]*Record{}, unstored: map[string]bool{}}
 }
 
 // Restore loads the records of a previous daemon.
-func (h *History) Restore() error {
+func (h *NameLog) Restore() error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	err := store.ReadLookups(h.store, h.records)
@@ -77,7 +77,7 @@ func (h *History) Restore() error {
 }
 
 // Store writes the changed records, and adds them to the ledger.
-func (h *History) Store() error {
+func (h *NameLog) Store() error {
 	h.mu.Lock()
 	changed := map[string]*Record{}
 	for service := range h.unstored {
@@ -99,7 +99,7 @@ func (h *History) Store() error {
 }
 
 // Records returns a copy of the records, by service.
-func (h *History) Records() map[string]*Record {
+func (h *NameLog) Records() map[string]*Record {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	out := make(map[string]*Record, len(h.records))
@@ -110,10 +110,10 @@ func (h *History) Records() map[string]*Record {
 }
 
 // Denials returns how many lookups were reported as stopped, and as let through. They are not stored.
-func (h *History) Denials() (stopped, passed uint64) { return h.stopped.Load(), h.passed.Load() }
+func (h *NameLog) Denials() (stopped, passed uint64) { return h.stopped.Load(), h.passed.Load() }
 
 // update edits the record of a service, and stores it if edit returns true.
-func (h *History) update(service string, edit func(*Record) bool) {
+func (h *NameLog) update(service string, edit func(*Record) bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.records[service] == nil {
@@ -135,7 +135,7 @@ func (h *History) update(service string, edit func(*Record) bool) {
 
 // started records that the lookups of a workload are seen from its start. Old names expire only now, because a
 // workload may look up a name once and then run for months.
-func (h *History) started(service string) {
+func (h *NameLog) started(service string) {
 	h.update(service, func(r *Record) (changed bool) {
 		for _, names := range []map[string]time.Time{r.Found, r.Absent, r.Requested} {
 			before := len(names)
@@ -149,7 +149,7 @@ func (h *History) started(service string) {
 	})
 }
 
-func (h *History) add(service, name string, list outcome) {
+func (h *NameLog) add(service, name string, list outcome) {
 	if !dnspacket.IsPlainName(name) {
 		return
 	}
@@ -168,9 +168,9 @@ func (h *History) add(service, name string, list outcome) {
 }
 
 // neverExisted reports whether the service looked up a name while that was allowed, and always got NXDOMAIN.
-func (h *History) neverExisted(service, name string) bool {
+func (h *NameLog) neverExisted(service, name string) bool {
 	return h.has(service, name, absent) && !h.has(service, name, found) && !h.has(service, name, requested)
 }
 
 // existed reports whether the service has received an answer for a name while that was allowed.
-func (h *History) existed(service, name string) bool { return h.has(service, name, found) }
+func (h *NameLog) existed(service, name string) bool { return h.has(service, name, found) }
