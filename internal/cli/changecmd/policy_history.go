@@ -37,7 +37,7 @@ func (a *app) policyHistory() *cobra.Command {
 				a.addRecordedTexts(cmd.Context(), &g)
 				return a.Print(g, func() { a.printGeneration(g) })
 			}
-			list, err := a.listGenerations(cmd.Context(), limit)
+			list, err := a.readGenerations(cmd.Context(), limit)
 			if err != nil {
 				return err
 			}
@@ -51,8 +51,8 @@ func (a *app) policyHistory() *cobra.Command {
 	return cmd
 }
 
-// listGenerations lists the changes. On a host, --namespace limits them to a project; the plugin limits those of objects itself.
-func (a *app) listGenerations(ctx context.Context, limit int) ([]api.Generation, error) {
+// readGenerations lists the changes. On a host, --namespace limits them to a project; the plugin limits those of objects itself.
+func (a *app) readGenerations(ctx context.Context, limit int) ([]api.Generation, error) {
 	if a.Kube != nil || a.NamespaceFlag() == "" {
 		return a.Client().History(ctx, limit)
 	}
