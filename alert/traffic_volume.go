@@ -26,7 +26,7 @@ func (t *VolumeTest) defaults() {
 // volumeAfter is how long a service must be known before its volume can raise an alert.
 const volumeAfter = time.Minute
 
-// Volumes is the stored past volumes of one service. The zero value is empty.
+// Volumes has the stored past volumes of one service. The zero value is empty.
 type Volumes struct {
 	Since time.Time `json:"since"`
 	Days  [7]Day    `json:"days"`

@@ -175,8 +175,8 @@ func TestClusterPartition(t *testing.T) {
 	})
 }
 
-// TestClusterLeave verifies that a leaving node notifies the others when it stops, so that they do not wait for the
-// time of cluster.grace. It can return with the same identity.
+// TestClusterLeave verifies that a leaving node notifies the others when it stops, so that they do not wait for
+// cluster.grace to pass. It can return with the same identity.
 func TestClusterLeave(t *testing.T) {
 	t.Parallel()
 	l := newClusterLab(t, 2)

@@ -70,7 +70,7 @@ func (h *shopTraffic) refuse() { // marks the last record as denied
 	r.Event, r.Verdict = Denied, policy.Deny
 }
 
-// TestSuggest checks the policies that are generated from little traffic.
+// TestSuggest checks the policies that are generated from small samples of traffic.
 func TestSuggest(t *testing.T) {
 	tests := []struct {
 		name    string

@@ -38,7 +38,7 @@ func (d *deployment) try(ctx context.Context, tests []*pathTest) (err error) {
 	return cmp.Or(ctx.Err(), err)
 }
 
-// explain asks the daemon for its verdict on each path test. Tests with the same request share one answer.
+// explain asks the daemon for its verdict on each test. Tests with the same request share one answer.
 func (d *deployment) explain(ctx context.Context, tests []*pathTest) {
 	known := map[api.ExplainRequest]*pathTest{}
 	for _, t := range tests {

@@ -199,7 +199,7 @@ func (r *run) addOutlook(c *Change, steps []*rollout.Step) {
 	}
 }
 
-// triedIn returns the shortest time for which some steps were tried. It is nil if one of them enforces a policy that was not tried.
+// triedIn returns how long some steps were at least tried. It is nil if one enforces a policy that was not tried.
 func triedIn(steps []*rollout.Step) (least *rollout.Tried) {
 	for _, step := range steps {
 		enforces := slices.Contains([]rollout.Action{rollout.Enforce, rollout.Promote, rollout.Narrow}, step.Action)

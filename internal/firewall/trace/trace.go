@@ -197,9 +197,9 @@ func (t *Trace) collect(ctx context.Context) ([]traceEvent, error) {
 			return events, err
 		}
 		events = append(events, more...)
-		if remainingWait, known := t.decided(events); known && !isDecided {
+		if wait, known := t.decided(events); known && !isDecided {
 			isDecided = true
-			end = time.Now().Add(remainingWait)
+			end = time.Now().Add(wait)
 		}
 	}
 	return events, ctx.Err()

@@ -25,7 +25,7 @@ func AwaitPackets() {
 	rcuWait.running.Lock()
 	defer rcuWait.running.Unlock()
 	if !rcuWait.begun.CompareAndSwap(before, before+1) {
-		return // a whole wait has passed since the call
+		return // another caller has begun and finished a wait since the call
 	}
 
 	// Hooks run under the RCU read lock, and this command waits for all RCU readers.

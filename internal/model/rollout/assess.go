@@ -116,7 +116,7 @@ func (f *Facts) stage(m api.ServiceMode, o *Options) (Stage, Action) {
 		stage = Alert
 		next = Enforce
 	}
-	// An enforced job that has ended gets its accepted connections at once: while they are denied, it cannot finish a run that tries its policy.
+	// An enforced job that has ended gets its accepted connections at once: while they are denied, it cannot finish a run.
 	ended := enforces && m.Workloads == 0
 	if (hasOwn || stage == Enforced || ended) && f.lacksAccepted(m.Service) {
 		next = Update

@@ -9,7 +9,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// holdUntried keeps a run from enforcing a service whose policies it only begins to try. That is a service whose narrower policies it
+// holdUntried keeps a run from enforcing a service that it only begins to try. That is a service whose narrower policies it
 // tries and, if it tries any policy, one that is in mode alert by chance. Such a run is never the last, so this costs no
 // further one. plan has the steps that precede enforcement.
 func (r *Run) holdUntried(ctx context.Context, plan *Plan) error {

@@ -50,7 +50,7 @@ var Restrictions = []Restriction{{
 	Separate: closedNodeIn,
 }}
 
-// MergedListAnnotation marks a policy into which protect has written a list of lookups. It outlasts the policy history of that step.
+// MergedListAnnotation marks a policy into which protect has written a list of lookups. It outlasts the generation of that step.
 const MergedListAnnotation = "bulkhead.dev/merged-lookups"
 
 // ListIn returns the list of lookups in the own policy of a service as a [LookupPolicy]. service has no namespace.

@@ -121,7 +121,7 @@ func (ob *Observer) reviewLocked() {
 	rv.next = time.Now().Add(reviewShare * time.Since(began))
 }
 
-// updateHolds reviews the edges of the cluster, and applies the result to the graph, the baseline and the derived baseline.
+// updateHolds reviews the edges of the cluster, and applies the result to the graph and both baselines.
 func (ob *Observer) updateHolds() (newlyHeld []flow.Edge, probes []flow.Probe) {
 	edges := ob.UnreviewedEdges().Edges()
 	view := ob.index.View()

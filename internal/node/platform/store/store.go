@@ -5,7 +5,7 @@
 // Changes are written, not lists. Background writers flush at the same instants, four times a second, and share a
 // transaction. The policy history has reverse changes, and each text once by its hash.
 //
-// The gossip state is a snapshot and a gossip journal of increments. A new snapshot replaces the gossip journal when that has reached
+// The gossip state is a snapshot and a gossip journal of increments. A new snapshot replaces them when they reach
 // its size, and at each start and stop, because earlier releases read only the snapshot.
 package store
 

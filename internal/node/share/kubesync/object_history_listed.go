@@ -54,7 +54,7 @@ func editIDs(c api.ObjectChange) (ids []editID) {
 	return ids
 }
 
-// AgreeOnNumbers returns a object history with the numbers that any node has listed, and publishes those that are new.
+// AgreeOnNumbers returns an object history with the numbers that any node has listed, and publishes those that are new.
 func (k *API) AgreeOnNumbers(h api.ObjectHistory) api.ObjectHistory {
 	h.Changes = agreeOnNumbers(k.objectHistory.listed, h.Changes, h.Since)
 	h.Earlier = agreeOnNumbers(k.objectHistory.listed, h.Earlier, 0)
