@@ -116,7 +116,7 @@ func ReportsSince(ctx context.Context) (time.Time, bool) {
 
 func sendScope(req *http.Request) {
 	if since, ok := ReportsSince(req.Context()); ok { // an age is independent of the daemon's clock
-		req.Header.Set(HeaderMaxAge, min(time.Since(since), time.Minute).Truncate(time.Millisecond).String())
+		req.Header.Set(HeaderMaxAge, time.Since(since).Truncate(time.Millisecond).String())
 	}
 	if namespace := NamespaceOf(req.Context()); namespace != "" && req.URL.Path == PathPreview {
 		req.Header.Set(HeaderNamespace, url.PathEscape(namespace))

@@ -78,5 +78,5 @@ export async function gather<T>(path: string, body: unknown): Promise<{ value: T
 }
 
 /** get lets the daemon reuse the reports of nodes that have published no change, because the map asks every few seconds. */
-export const get = async <T>(path: string): Promise<T> => (await call('GET', path, undefined, { 'Bulkhead-Max-Age': '10m' })).json();
+export const get = async <T>(path: string): Promise<T> => (await call('GET', path, undefined, { 'Bulkhead-Max-Age': '1m' })).json();
 export const send = async <T>(path: string, body: unknown): Promise<T> => (await call('POST', path, body)).json();

@@ -132,6 +132,9 @@ func TestPruneRefusedAndUnused(t *testing.T) {
 
 	s.decideEdge("refuse", shortcut)
 	s.protect("", "--yes", "shop/web → shop/db TCP/5432 was denied in review, but policy still allows it", "more than the learned calls", "!Done.")
+	if out := s.stdout("exposure", "shop/db"); !strings.Contains(out, "Allowed, but denied in review: ") || strings.Contains(out, "never used") {
+		t.Errorf("exposure does not say that the call was denied in review:\n%s", out)
+	}
 	s.protect("", "--yes --prune", "refused", "Would no longer allow: calls from shop/web to shop/db on TCP/5432", "Done.", finished)
 	s.expect(false, shortcut)
 	s.expect(true, apiCall, webCall)

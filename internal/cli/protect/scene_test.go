@@ -262,7 +262,7 @@ func (s *scene) executeIn(env *cli.Env, args []string) error {
 	policies.AddCommand(policycmd.Simulate(env), changecmd.PolicyGenerate(env), changecmd.PolicyApply(env), changecmd.PolicyPromote(env))
 	policies.AddCommand(changecmd.PolicyGet(env), changecmd.PolicyDelete(env))
 	policycmd.AddFileCommands(policies, env)
-	root.AddCommand(policies, trafficcmd.Review(env), alertcmd.Alerts(env))
+	root.AddCommand(policies, trafficcmd.Review(env), alertcmd.Alerts(env), policycmd.Exposure(env))
 	cli.Namespaced(root, "protect")
 	root.SetArgs(append([]string{"--socket", s.socket}, args...))
 	return root.ExecuteContext(s.t.Context())

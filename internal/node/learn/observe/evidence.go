@@ -181,16 +181,6 @@ func (ob *Observer) Evidence(ctx context.Context) *Evidence {
 	return out
 }
 
-// PullEdges fetches the edges of the nodes whose reports ctx does not accept. It reports whether the needed nodes have answered.
-func (ob *Observer) PullEdges(ctx context.Context, needed map[string]bool) bool {
-	for node, r := range ob.hooks.Cluster.Survey(ctx) {
-		if needed[node] && r.Missing != "" {
-			return false
-		}
-	}
-	return true
-}
-
 // addNonMembers adds a gap for each Kubernetes node that runs pods and has no report. A removed node is no gap: if its
 // pods still run, their connections to other pods are seen at the other end.
 func addNonMembers(reports map[string]Report, view *identity.View, roster *fanout.Roster) {

@@ -28,7 +28,7 @@ type revertedChanges struct {
 	list []policyhistory.Identity
 }
 
-func (r *revertedChanges) add(list ...changes.Identity) {
+func (r *revertedChanges) add(list ...policyhistory.Identity) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.list = append(r.list, list...)

@@ -12,9 +12,10 @@ import (
 )
 
 const (
-	// maxReuse limits the age of a reused response, and maxFailureReuse that of a failure. The latter keeps a node that
-	// hangs from delaying each request of a command.
-	maxReuse        = 10 * time.Minute
+	// maxReuse limits the age of a reused response. A report can change although its node publishes nothing, for example if
+	// the node fails to write its rules.
+	maxReuse = time.Minute
+	// maxFailureReuse limits the age of a reused failure, which keeps a node that hangs from delaying each request of a command.
 	maxFailureReuse = 2 * Deadline
 )
 

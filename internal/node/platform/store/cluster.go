@@ -102,15 +102,15 @@ func (s *Store) Snapshot() ([]byte, error) {
 	err := s.db.View(func(tx *bbolt.Tx) (err error) {
 		defer release(tx)
 		raw := storedSnapshot(tx)
-		increments := tx.Bucket(bucketGossipJournal)
+		bucket := tx.Bucket(bucketGossipJournal)
 		if raw == nil {
 			return nil
 		}
 		snapshot, err = verified(raw)
-		if err != nil || increments == nil {
+		if err != nil || bucket == nil {
 			return err
 		}
-		return scan(increments, func(key, value []byte) error {
+		return scan(bucket, func(key, value []byte) error {
 			if !bytes.HasPrefix(key, raw[:sha256.Size]) { // an increment of an earlier snapshot
 				return nil
 			}

@@ -97,23 +97,15 @@ func (q *Service) plannedFor(p *desired.Plan, recorded []flow.Edge) []flow.Edge 
 	})
 }
 
-// Survey returns the evidence that gossip does not carry, for a caller that needs it repeatedly. It asks only the nodes
-// whose reports are outdated, and can take seconds if one does not respond.
-func (q *Service) Survey(ctx context.Context) *impact.Evidence {
-	return q.survey(fanout.Repeated(ctx), true)
+// AffectedNodes returns the nodes of the services whose calls a plan may begin to deny, in any mode.
+func (q *Service) AffectedNodes(p *change.Plan) map[string]bool {
+	return affectedNodes(p, q.Index.View(), func(identity.Service) bool { return true })
 }
 
-// Refresh fetches the latest calls of the services that a plan affects, and asks only their nodes. It returns the names
-// that each service has looked up, and whether those nodes have answered.
-func (q *Service) Refresh(ctx context.Context, p *change.Plan) (lookedUp map[string][]string, answered bool) {
-	nodes := affectedNodes(p, q.Index.View(), func(identity.Service) bool { return true })
-	ctx = fanout.WithFresh(fanout.Repeated(ctx), nodes)
-
-	var running sync.WaitGroup
-	running.Go(func() { lookedUp = q.lookedUp(ctx) })
-	answered = q.Observer.PullEdges(ctx, nodes)
-	running.Wait()
-	return lookedUp, answered
+// Survey returns the evidence that gossip does not carry, for a caller that needs it repeatedly. It asks the fresh nodes and
+// those whose reports are outdated, and can take seconds if one does not respond.
+func (q *Service) Survey(ctx context.Context, fresh map[string]bool) *impact.Evidence {
+	return q.survey(fanout.WithFresh(fanout.Repeated(ctx), fresh), true)
 }
 
 func (q *Service) survey(ctx context.Context, withLookups bool) *impact.Evidence {

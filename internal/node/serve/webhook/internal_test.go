@@ -2,6 +2,8 @@ package webhook
 
 import (
 	"context"
+	"maps"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -29,28 +31,53 @@ func TestBusyWorkersDoNotDelayTheResponse(t *testing.T) {
 func TestPreviewsShareASlowSurvey(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		answer := make(chan *impact.Evidence)
-		s := surveys{collect: func(context.Context) *impact.Evidence { return <-answer }, requests: make(chan *survey, 1)}
+		collect := func(context.Context, map[string]bool) *impact.Evidence { return <-answer }
+		s := surveys{collect: collect, requests: make(chan *survey, 1)}
 		go s.run(t.Context())
 		begin := time.Now()
 		for range 3 {
-			if _, current := s.recent(t.Context()); current || time.Since(begin) != surveyWait { // the clock is simulated
+			if _, current := s.recent(t.Context(), map[string]bool{"n1": true}); current || time.Since(begin) != surveyWait { // the clock is simulated
 				t.Fatalf("waited %v for a node that does not respond", time.Since(begin))
 			}
 		}
 		late := &impact.Evidence{}
 		answer <- late
 		synctest.Wait()
-		if got, current := s.recent(t.Context()); got != late || !current {
+		if got, current := s.recent(t.Context(), map[string]bool{"n1": true}); got != late || !current {
 			t.Error("a recent survey was not reused")
 		}
 		time.Sleep(2 * surveyReuse)
-		if got, current := s.recent(t.Context()); got != late || current {
+		if got, current := s.recent(t.Context(), map[string]bool{"n1": true}); got != late || current {
 			t.Error("the previous survey was not used while the next one is late")
 		}
 		answer <- &impact.Evidence{}
 		synctest.Wait()
-		if got, _ := s.recent(t.Context()); got == nil || got == late {
+		if got, _ := s.recent(t.Context(), map[string]bool{"n1": true}); got == nil || got == late {
 			t.Error("an old survey was not repeated")
+		}
+	})
+}
+
+func TestBurstAsksEachAffectedNodeOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var asked []string
+		collect := func(_ context.Context, fresh map[string]bool) *impact.Evidence {
+			asked = append(asked, strings.Join(slices.Sorted(maps.Keys(fresh)), "+"))
+			return &impact.Evidence{}
+		}
+		s := surveys{collect: collect, requests: make(chan *survey, 1)}
+		go s.run(t.Context())
+
+		for range 2 {
+			for _, nodes := range []map[string]bool{{"a": true}, {"a": true, "b": true, "c": true}, {"a": true}, nil, {"c": true}} {
+				if _, current := s.recent(t.Context(), nodes); !current {
+					t.Errorf("the survey for %v is late", nodes)
+				}
+			}
+			time.Sleep(surveyReuse + time.Millisecond)
+		}
+		if want := []string{"a", "b+c", "a", "b+c"}; !slices.Equal(asked, want) {
+			t.Errorf("asked %q, want %q", asked, want)
 		}
 	})
 }

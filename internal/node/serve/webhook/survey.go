@@ -2,6 +2,7 @@ package webhook
 
 import (
 	"context"
+	"maps"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -14,36 +15,33 @@ const (
 	// surveyWait limits how long previews wait for other nodes, from the start of a survey. After that, they use the
 	// previous survey and the edges that gossip has replicated.
 	surveyWait = time.Second
-	// surveyReuse is how long the result of a survey is used, so that applying many objects reviews the calls once.
+	// surveyReuse is how long the result of a survey is used, so that applying many objects queries each node once.
 	surveyReuse = 2 * time.Second
 )
 
 // surveys lets previews that run at about the same time share one survey.
 type surveys struct {
-	collect  func(context.Context) *impact.Evidence
-	requests chan *survey // size 1
+	collect  func(ctx context.Context, fresh map[string]bool) *impact.Evidence
+	requests chan *survey // size 1: at most one survey waits
 	previous atomic.Pointer[impact.Evidence]
 
 	mu      sync.Mutex
-	current *survey // nil while none is running or recent
+	current *survey         // the latest; nil while none is waiting, running or recent
+	waiting *survey         // current, until it starts
+	asked   map[string]bool // the fresh nodes of all surveys since current was nil
 }
 
 type survey struct {
-	late     time.Time // when previews stop waiting
+	fresh    map[string]bool // the nodes that it asks even if their reports could be reused
+	late     time.Time       // when previews stop waiting
 	done     chan struct{}
 	evidence *impact.Evidence // set before done is closed
 }
 
-// recent returns the result of a recent survey and true. If that takes too long, it returns the previous result, which
-// may be nil.
-func (s *surveys) recent(ctx context.Context) (*impact.Evidence, bool) {
-	s.mu.Lock()
-	if s.current == nil {
-		s.current = &survey{late: time.Now().Add(surveyWait), done: make(chan struct{})}
-		s.requests <- s.current
-	}
-	current := s.current
-	s.mu.Unlock()
+// recent returns the result of a recent survey that has asked some nodes, and true. If that takes too long, it returns the
+// previous result, which may be nil.
+func (s *surveys) recent(ctx context.Context, nodes map[string]bool) (*impact.Evidence, bool) {
+	current := s.including(nodes)
 	ctx, cancel := context.WithDeadline(ctx, current.late)
 	defer cancel()
 	routine.Wait(ctx, current.done)
@@ -55,20 +53,58 @@ func (s *surveys) recent(ctx context.Context) (*impact.Evidence, bool) {
 	}
 }
 
+// including returns a survey with recent reports of some nodes, and requests one if there is none.
+func (s *surveys) including(nodes map[string]bool) *survey {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.current == nil {
+		s.asked = map[string]bool{}
+	}
+	unasked := maps.Clone(nodes)
+	maps.DeleteFunc(unasked, func(node string, _ bool) bool { return s.asked[node] })
+	if s.current != nil && len(unasked) == 0 {
+		return s.current
+	}
+
+	if s.waiting == nil {
+		s.waiting = &survey{fresh: map[string]bool{}, late: time.Now().Add(surveyWait), done: make(chan struct{})}
+		s.current = s.waiting
+		s.requests <- s.waiting
+	}
+	maps.Copy(s.waiting.fresh, unasked)
+	maps.Copy(s.asked, unasked)
+	return s.waiting
+}
+
 // run executes the requested surveys until ctx ends.
 func (s *surveys) run(ctx context.Context) {
+	var outdated <-chan time.Time // nil while no result is in use
 	for {
 		select {
-		case current := <-s.requests:
-			current.evidence = s.collect(ctx)
-			s.previous.Store(current.evidence)
-			close(current.done)
+		case requested := <-s.requests:
+			s.mu.Lock()
+			s.waiting = nil
+			s.mu.Unlock()
+
+			requested.evidence = s.collect(ctx, requested.fresh)
+			s.previous.Store(requested.evidence)
+			close(requested.done)
+			if outdated == nil {
+				outdated = time.After(surveyReuse)
+			}
+		case <-outdated:
+			outdated = nil
+			s.expire()
 		case <-ctx.Done():
 			return
 		}
-		routine.Sleep(ctx, surveyReuse)
-		s.mu.Lock()
-		s.current = nil
-		s.mu.Unlock()
 	}
+}
+
+// expire makes the next preview ask its nodes again.
+func (s *surveys) expire() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.current = s.waiting
+	clear(s.asked)
 }

@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"time"
 
 	admissionv1 "k8s.io/api/admission/v1"
@@ -96,29 +95,8 @@ func (w *Webhook) effects(ctx context.Context, c *request, p *change.Plan, would
 	if len(p.Diff)+len(p.Result.Modes) == 0 {
 		return nil
 	}
-	survey, current := w.surveyFor(ctx, p)
+	survey, current := w.surveys.recent(ctx, w.query.AffectedNodes(p))
 	return w.describe(c, p, survey, current, would)
-}
-
-// surveyFor returns the shared survey, with the latest facts about the services that a plan affects. It reports whether all of
-// that has arrived in time.
-func (w *Webhook) surveyFor(ctx context.Context, p *change.Plan) (*impact.Evidence, bool) {
-	ctx, cancel := context.WithTimeout(ctx, surveyWait)
-	defer cancel()
-
-	var shared *impact.Evidence
-	var current bool
-	var waiting sync.WaitGroup
-	waiting.Go(func() { shared, current = w.surveys.recent(ctx) })
-	lookedUp, answered := w.query.Refresh(ctx, p)
-	waiting.Wait()
-	if shared == nil {
-		return nil, false
-	}
-
-	survey := *shared
-	survey.LookedUp = lookedUp
-	return &survey, current && answered
 }
 
 // describe is [Webhook.effects] for a given survey, which may not be current.

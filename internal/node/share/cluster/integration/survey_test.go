@@ -93,7 +93,7 @@ func TestRepeatedQueriesAskOnlyChangedNodes(t *testing.T) {
 			return state.Report{Workloads: map[string]state.Rules{"shop/" + other.pod(): {Mode: mode}}}
 		})
 		poll := func() int32 {
-			for range 30 {
+			for range 10 {
 				time.Sleep(2 * time.Second)
 				asking.Protection.All(fanout.Repeated(p.t.Context()))
 			}
@@ -102,13 +102,17 @@ func TestRepeatedQueriesAskOnlyChangedNodes(t *testing.T) {
 
 		poll()
 		if got := poll(); got != 0 {
-			t.Errorf("a node at rest got %d requests in a minute, want none", got)
+			t.Errorf("a node at rest got %d requests within the time of reuse, want none", got)
 		}
 		if _, err := other.Cluster.State.Write(gossip.Endpoints, gossip.Entry{Key: "changed", Value: []byte{1}}); err != nil {
 			t.Fatal(err)
 		}
 		if got := poll(); got != 1 {
 			t.Errorf("a node that has published a change got %d requests, want 1", got)
+		}
+		time.Sleep(time.Minute)
+		if got := poll(); got != 1 {
+			t.Errorf("a node whose report is a minute old got %d requests, want 1", got)
 		}
 	})
 }
