@@ -161,7 +161,7 @@ func (s *Server) alerts(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-func (s *Server) policyHistory(w http.ResponseWriter, r *http.Request) {
+func (s *Server) history(w http.ResponseWriter, r *http.Request) {
 	q := parseQuery(r, "generation", "limit", "namespace")
 	limit := q.count("limit")
 	if q.err != nil {

@@ -36,7 +36,7 @@ func (s *Server) routes() *http.ServeMux {
 	m.HandleFunc("DELETE "+api.PathPolicies, s.deletePolicy)
 	m.HandleFunc("GET "+api.PathGenerate, s.generate)
 	m.HandleFunc("POST "+api.PathPreview, serveJSON(s, b.Preview))
-	m.HandleFunc("GET "+api.PathHistory, s.policyHistory)
+	m.HandleFunc("GET "+api.PathHistory, s.history)
 	m.HandleFunc("POST "+api.PathConfirm, serveJSON(s, b.Confirm))
 	m.HandleFunc("GET "+api.PathModes, serveGet(s, b.Modes))
 	m.HandleFunc("PUT "+api.PathModes, serveJSON(s, b.SetMode))
