@@ -38,8 +38,8 @@ type ServiceLearning struct {
 	// OnlyRestarted means that its running containers were seen to restart, but not to start for the first time.
 	OnlyRestarted bool `json:"onlyRestarted,omitempty"`
 
-	RunOf      string `json:"runOf,omitempty"`      // the job of which it is, or by its name may be, a single run
-	CertainRun bool   `json:"certainRun,omitempty"` // more than its name shows that
+	RunOf      string `json:"runOf,omitempty"`      // a job; set if the service may be a single run of it
+	CertainRun bool   `json:"certainRun,omitempty"` // RunOf is known from more than the name of the service
 }
 
 // Learning returns the progress of learning.

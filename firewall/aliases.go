@@ -139,9 +139,9 @@ const (
 	EventLink     = watch.Link
 	EventAddress  = watch.Address
 	EventRoute    = watch.Route
-	EventTraffic  = watch.Traffic
+	EventTraffic  = watch.Traffic // a qdisc or traffic control filter was added
 	EventSysctl   = watch.Sysctl
-	EventBlind    = watch.Blind
+	EventBlind    = watch.Blind // messages were lost, so anything may have changed
 )
 
 // Event is a change that another process made in a workload's namespace.
@@ -176,11 +176,11 @@ const (
 
 // The names of counters.
 const (
-	CounterOverflow = nftnames.CounterOverflow
-	CounterStray    = nftnames.CounterStray
-	CounterSpoofed  = nftnames.CounterSpoofed
-	CounterRaw      = nftnames.CounterRaw
-	CounterLate     = nftnames.CounterLate
+	CounterOverflow = nftnames.CounterOverflow // packets whose key did not fit into a seen or denied set
+	CounterStray    = nftnames.CounterStray    // TCP segments that belong to no allowed connection
+	CounterSpoofed  = nftnames.CounterSpoofed  // dropped frames with a spoofed source address
+	CounterRaw      = nftnames.CounterRaw      // dropped frames that bypassed the rules in the namespace
+	CounterLate     = nftnames.CounterLate     // the resets that the kernel sends for revoked connections
 )
 
 // The sizes of dynamic sets, and their timeouts in seconds.
@@ -211,7 +211,7 @@ type (
 	Spec = ruleset.Spec
 	// Interface is one interface of a workload's namespace.
 	Interface = ruleset.Interface
-	// Protected lists the enforcing workloads, which frames with a foreign source may neither reach nor impersonate.
+	// Protected lists the enforcing workloads, which frames with a spoofed source may neither reach nor impersonate.
 	Protected = ruleset.Protected
 	// Detour selects the hooks of a guard on the node.
 	Detour = ruleset.Detour

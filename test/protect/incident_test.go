@@ -51,7 +51,6 @@ func TestIncidentGuide(t *testing.T) {
 			s.run(0, "bulkhead exposure shop/web", "in quarantine")
 			s.await("bulkhead policy history", "shop/web quarantined")
 			s.run(3, "bulkhead quarantine shop/web-1 --lift --yes", "the quarantine of shop/web remains")
-			s.run(0, "bulkhead quarantine shop/api --lift --yes", "Not in quarantine: shop/api.", "Nothing was released.")
 			s.run(0, "bulkhead quarantine -n other", "Nothing is in quarantine.")
 		}
 		if step.asks {

@@ -57,7 +57,7 @@ func (p podman) adoptedLater(t *testing.T) {
 	})
 	p.eventually("an alert of it", func() error {
 		list, err := p.api.Alerts(t.Context(), "tamper", 0)
-		if err == nil && !strings.Contains(fmt.Sprintf("%s", list), "Podman started it without Bulkhead's CNI plugin or hook") {
+		if err == nil && !strings.Contains(fmt.Sprintf("%s", list), "Podman started it without Bulkhead's plugin or hook") {
 			err = fmt.Errorf("%s", list)
 		}
 		return err

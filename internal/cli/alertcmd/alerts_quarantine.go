@@ -53,7 +53,7 @@ func (a *app) quarantineAlert(cmd *cobra.Command, id string, f quarantineFlags) 
 	case isOlderDaemon:
 		workloads, err = a.scanners(cmd, id)
 	case err == nil && a.PrintsText(): // the released JSON has no place for it, so it belongs to the prompt
-		err = cli.RenderPart(a.Env, a.Err, QuarantineResult{QuarantineResult: preview}, printQuarantinePreview)
+		err = cli.RenderPart(a.Env, a.Err, preview, printQuarantinePreview)
 	}
 	if err != nil {
 		return err

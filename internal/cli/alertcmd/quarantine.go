@@ -133,13 +133,11 @@ func (a *app) changeQuarantine(ctx context.Context, r api.QuarantineRequest, f q
 	} else if err != nil {
 		return err
 	}
-	wasFree := preview.Lifted && a.isFree(ctx, preview)
 	if f.dryRun {
-		return cli.Render(a.Env, QuarantineResult{QuarantineResult: preview, WasFree: wasFree, DryRun: true, Advice: detachAdvice(preview)}, PrintQuarantine)
+		return cli.Render(a.Env, QuarantineResult{QuarantineResult: preview, DryRun: true, Advice: detachAdvice(preview)}, PrintQuarantine)
 	}
 	if a.PrintsText() {
-		shown := QuarantineResult{QuarantineResult: preview, WasFree: wasFree}
-		if err := cli.RenderPart(a.Env, a.Out, shown, printQuarantinePreview); err != nil {
+		if err := cli.RenderPart(a.Env, a.Out, preview, printQuarantinePreview); err != nil {
 			return err
 		}
 	}
@@ -167,33 +165,8 @@ func (a *app) changeQuarantine(ctx context.Context, r api.QuarantineRequest, f q
 			return err
 		}
 	}
-	outcome := quarantineResultOf(a.Platform(), result)
-	outcome.WasFree = wasFree
-	if err := cli.Render(a.Env, outcome, printQuarantineOutcome); err != nil {
+	if err := cli.Render(a.Env, quarantineResultOf(a.Platform(), result), printQuarantineOutcome); err != nil {
 		return err
 	}
 	return quarantineError(a.Platform(), result)
-}
-
-// isFree reports whether it is certain that a lift finds no quarantine to end. A team does not see all of them.
-func (a *app) isFree(ctx context.Context, lift api.QuarantineResult) bool {
-	all, err := a.RawClient().Quarantines(ctx)
-	isTeam := a.Backend != nil && a.Backend.IsTeam()
-	if err != nil || isTeam || len(all.Missing) > 0 || len(lift.Ended) > 0 {
-		return false
-	}
-
-	namesIn := func(quarantines []api.Quarantine, workloads []api.QuarantinedWorkload) []string {
-		names := cli.Names(quarantines, func(q api.Quarantine) string { return q.Name })
-		return append(names, cli.Names(workloads, func(w api.QuarantinedWorkload) string { return w.Name })...)
-	}
-	lifted := namesIn(lift.Quarantines, lift.Workloads)
-	for _, q := range all.Quarantines {
-		for _, name := range namesIn([]api.Quarantine{q}, q.Workloads) {
-			if slices.Contains(lifted, name) {
-				return false
-			}
-		}
-	}
-	return true
 }

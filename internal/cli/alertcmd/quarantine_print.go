@@ -31,19 +31,15 @@ func quarantineNames(p cli.Platform, r api.QuarantineResult) []string {
 
 // PrintQuarantine prints the result of "quarantine" with an argument. The command prints its two parts around the prompt.
 func PrintQuarantine(v cli.View, r QuarantineResult) {
-	printQuarantinePreview(v, r)
+	printQuarantinePreview(v, r.QuarantineResult)
 	if !r.DryRun {
 		printQuarantineOutcome(v, r)
 	}
 }
 
 // printQuarantinePreview says what a request covers, and who loses it.
-func printQuarantinePreview(v cli.View, r QuarantineResult) {
-	subject := count.List(quarantineNames(v.Platform, r.QuarantineResult), maxNames)
-	if r.WasFree {
-		v.Prose("Not in quarantine: %s.", subject)
-		return
-	}
+func printQuarantinePreview(v cli.View, r api.QuarantineResult) {
+	subject := count.List(quarantineNames(v.Platform, r), maxNames)
 	if r.Lifted {
 		v.Prose("The policies and the mode of %s will apply again.", subject)
 		if len(r.Ended) > 0 {
@@ -87,8 +83,6 @@ func printFronts(v cli.View, fronts []api.QuarantinedFront) {
 func printQuarantineOutcome(v cli.View, r QuarantineResult) {
 	names, first := count.List(quarantineNames(v.Platform, r.QuarantineResult), maxNames), r.Quarantines[0]
 	switch {
-	case r.WasFree:
-		v.Prose("Nothing was released.")
 	case r.Complete && r.Lifted:
 		v.Prose("Released: %s.", names)
 	case r.Complete && first.Until.IsZero():

@@ -18,7 +18,6 @@ type QuarantineResult struct {
 	api.QuarantineResult
 	DryRun   bool            `json:"dryRun,omitempty"`
 	Complete bool            `json:"complete,omitempty"` // the nodes of all workloads have confirmed the change
-	WasFree  bool            `json:"wasFree,omitempty"`  // a lift has found no quarantine of its targets
 	Advice   []advice.Advice `json:"advice,omitempty"`   // the commands that lift new quarantines, and that take their pods out of Services
 }
 

@@ -25,7 +25,7 @@ service, it lists its clients and servers. --details adds each permission with t
   used      observed calls need it
   decided   it was answered, allowed in review or inferred, or it expires
   implicit  it needs no rule: the workload's node, and DNS
-  unused    it is allowed, but was never used; to remove it, run "bulkhead protect"
+  unused    no call needs it, or only one that is held or denied in review; to remove it, run "bulkhead protect"
 
 With --since, it reads the recorded history instead: when each service was open, which changes allowed more, and who
 got in because of that. --details lists all periods and all clients.

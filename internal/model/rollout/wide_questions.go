@@ -25,8 +25,8 @@ type WideQuestion struct {
 
 	Stranded []api.StrandedCall `json:"stranded,omitempty"` // the calls that the narrowed NetworkPolicies cannot express
 
-	// Premature is set if this run could not store an answer, because it has other steps for those policies, or if the
-	// calls that were seen cannot be assessed before a service has started and run its jobs.
+	// Premature is set if the question cannot be answered yet. Either another step of the plan writes the policies of one of
+	// its services, or one of them has yet to start or to run its jobs, so its observed calls are incomplete.
 	Premature bool `json:"premature,omitempty"`
 }
 

@@ -40,7 +40,7 @@ func otherContainerds(containerd string) []string {
 func notCalled(source string) string {
 	switch source {
 	case fromPodman:
-		return "Podman started it without Bulkhead's CNI plugin or hook"
+		return "Podman started it without Bulkhead's plugin or hook" // stored alerts are deduplicated by this text
 	case fromDocker:
 		return "Docker started it without waiting for its rules"
 	case fromAPI:

@@ -129,15 +129,16 @@ func (w *workload) logDenialsAgain(g *nsHandle) {
 	}
 }
 
-// The kernel logs an address once a minute, and only counts its further calls. A reading of these counters belongs to the
-// first owner of the address since the previous reading, so they are read whenever the owner changes. A new local
-// container starts only after that.
+// The kernel logs an address once a minute, and only counts its further calls. All calls between two readings of a counter
+// are attributed to the first workload that had the address in that time. The counters are therefore read whenever an
+// address passes to another workload. That is part of updating the rules, for which a new local container waits.
 
 const (
 	// countedFor is how long a set element outlasts its latest record.
 	countedFor = firewall.SeenTimeout * time.Second
-	// fewPeers is the number of peers up to which the end of one causes a reading. That gives a successor its calls even if
-	// the node learns of it late. With more peers, readings are too costly and too frequent, and wait for a successor.
+	// fewPeers is the number of peers up to which the counters are read as soon as a peer stops. The next owner of its
+	// address then gets its own calls, even if the node learns of it late. With more peers that would be too costly, so the
+	// counters are read only when the address has a new owner.
 	fewPeers = 256
 )
 
@@ -178,7 +179,7 @@ func (c *countedPeers) isReplacedLocked(view *identity.View, addr netip.Addr, p 
 	return p.owner != "" && len(c.peers) <= fewPeers
 }
 
-// restart gives the further counts to the owners in a view.
+// restart attributes future counts to the workload that has each address in a view.
 func (c *countedPeers) restart(view *identity.View) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

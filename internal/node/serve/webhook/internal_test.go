@@ -82,6 +82,25 @@ func TestBurstAsksEachAffectedNodeOnce(t *testing.T) {
 	})
 }
 
+func TestHungNodeDelaysOnlyItsPreviews(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		collect := func(ctx context.Context, fresh map[string]bool) *impact.Evidence {
+			if fresh["hung"] {
+				<-ctx.Done()
+			}
+			return &impact.Evidence{}
+		}
+		s := surveys{collect: collect, requests: make(chan *survey, 1)}
+		go s.run(t.Context())
+
+		for _, node := range []string{"a", "hung", "a"} {
+			if _, current := s.recent(t.Context(), map[string]bool{node: true}); current != (node == "a") {
+				t.Errorf("the survey for node %s: current is %v", node, current)
+			}
+		}
+	})
+}
+
 func TestRenewal(t *testing.T) {
 	now := time.Now()
 	data, err := generateCredentials("a.svc", now)

@@ -2,7 +2,6 @@ package webhook
 
 import (
 	"context"
-	"maps"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -25,13 +24,15 @@ type surveys struct {
 	requests chan *survey // size 1: at most one survey waits
 	previous atomic.Pointer[impact.Evidence]
 
-	mu      sync.Mutex
-	current *survey         // the latest; nil while none is waiting, running or recent
-	waiting *survey         // current, until it starts
-	asked   map[string]bool // the fresh nodes of all surveys since current was nil
+	mu        sync.Mutex
+	requested int                // the number of surveys so far
+	oldest    *survey            // of those that are waiting, running or recent; nil if there are none
+	waiting   *survey            // requested, but not started
+	askedBy   map[string]*survey // for each node, the one of them that asks it
 }
 
 type survey struct {
+	number   int
 	fresh    map[string]bool // the nodes that it asks even if their reports could be reused
 	late     time.Time       // when previews stop waiting
 	done     chan struct{}
@@ -53,26 +54,36 @@ func (s *surveys) recent(ctx context.Context, nodes map[string]bool) (*impact.Ev
 	}
 }
 
-// including returns a survey with recent reports of some nodes, and requests one if there is none.
+// including returns the oldest survey that has recent reports of some nodes, so that a node that hangs in a later one does not
+// delay the preview. It requests a survey if there is none.
 func (s *surveys) including(nodes map[string]bool) *survey {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.current == nil {
-		s.asked = map[string]bool{}
-	}
-	unasked := maps.Clone(nodes)
-	maps.DeleteFunc(unasked, func(node string, _ bool) bool { return s.asked[node] })
-	if s.current != nil && len(unasked) == 0 {
-		return s.current
+	if s.oldest == nil {
+		s.oldest = s.requestLocked()
+		s.askedBy = map[string]*survey{}
 	}
 
+	needed := s.oldest
+	for node := range nodes {
+		if s.askedBy[node] == nil {
+			s.askedBy[node] = s.requestLocked()
+			s.waiting.fresh[node] = true
+		}
+		if s.askedBy[node].number > needed.number {
+			needed = s.askedBy[node]
+		}
+	}
+	return needed
+}
+
+// requestLocked returns the survey that starts next.
+func (s *surveys) requestLocked() *survey {
 	if s.waiting == nil {
-		s.waiting = &survey{fresh: map[string]bool{}, late: time.Now().Add(surveyWait), done: make(chan struct{})}
-		s.current = s.waiting
+		s.requested++
+		s.waiting = &survey{number: s.requested, fresh: map[string]bool{}, late: time.Now().Add(surveyWait), done: make(chan struct{})}
 		s.requests <- s.waiting
 	}
-	maps.Copy(s.waiting.fresh, unasked)
-	maps.Copy(s.asked, unasked)
 	return s.waiting
 }
 
@@ -105,6 +116,5 @@ func (s *surveys) run(ctx context.Context) {
 func (s *surveys) expire() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.current = s.waiting
-	clear(s.asked)
+	s.oldest = nil
 }
