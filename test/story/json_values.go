@@ -29,7 +29,7 @@ var varyingParts = []struct {
 }{
 	{regexp.MustCompile(`\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d+)?(Z|[+-]\d\d:\d\d)`), "TIME"},
 	{regexp.MustCompile(`/run/story\d+`), "DIR"},
-	{regexp.MustCompile(`\.yaml:\d+:`), ".yaml:LINE:"}, // a new key or comment moves the rules of a policy
+	{regexp.MustCompile(`\.yaml:\d+:\d*`), ".yaml:POSITION"}, // a new key or comment moves the rules of a policy
 	{regexp.MustCompile(`/proc/\d+/`), "/proc/PID/"},
 	{regexp.MustCompile(`\(pid \d+\)`), "(pid PID)"},
 	{regexp.MustCompile(`\bbulkhead-\d+\b`), "bulkhead-PID"},
