@@ -24,6 +24,8 @@ const (
 	frameTransit = 50 * time.Millisecond
 	// maxRecentChanges limits the changes that are remembered for records that have not been read yet.
 	maxRecentChanges = 16
+	// maxRevoked limits the revoked connections that are remembered for each workload.
+	maxRevoked = 64
 )
 
 // recentChanges has the latest changes of a workload's rules. The zero value is ready for use.
@@ -123,13 +125,60 @@ func (c *recentChanges) at(t time.Time) (out []recentChange) {
 	return out
 }
 
+// revokedConnections has the TCP connections whose dropped segments were attributed to a change. A connection that the kernel
+// cannot close retransmits until its program closes it, and its socket may be gone when the last record is read. The zero
+// value is ready for use.
+type revokedConnections struct {
+	mu     sync.Mutex
+	latest [][2]netip.AddrPort // oldest first
+}
+
+func endsOf(r *flow.Record) [2]netip.AddrPort {
+	return [2]netip.AddrPort{netip.AddrPortFrom(r.Client, r.ClientPort), netip.AddrPortFrom(r.Server, r.Port)}
+}
+
+func (c *revokedConnections) has(r *flow.Record) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return slices.Contains(c.latest, endsOf(r))
+}
+
+func (c *revokedConnections) add(r *flow.Record) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if len(c.latest) == maxRevoked {
+		c.latest = slices.Delete(c.latest, 0, 1)
+	}
+	c.latest = append(c.latest, endsOf(r))
+}
+
 // causedByChange reports whether a frame that the guard dropped has passed the rules in the namespace.
 func (w *workload) causedByChange(r *flow.Record) bool {
-	if !r.Server.IsValid() {
+	switch {
+	case !r.Server.IsValid():
 		return false
+	case r.Protocol != identity.TCP:
+		return w.metOtherRules(r)
+	case w.revoked.has(r):
+		return true
 	}
+
+	caused := w.metOtherRules(r) || w.endsConnection(r)
+	if caused {
+		w.revoked.add(r)
+	}
+	return caused
+}
+
+// servedAccess returns the call to which a frame would be a response.
+func servedAccess(r *flow.Record) ruleset.Access {
+	return ruleset.Access{Peer: r.Server, Proto: r.Protocol, Port: r.ClientPort}
+}
+
+// metOtherRules reports whether the verdict for a frame was changing when it was sent.
+func (w *workload) metOtherRules(r *flow.Record) bool {
 	request := ruleset.Access{Peer: r.Server, Proto: r.Protocol, Port: r.Port}
-	served := ruleset.Access{Peer: r.Server, Proto: r.Protocol, Port: r.ClientPort}
+	served := servedAccess(r)
 	verdicts := func(sides policy.Sides) [2]bool {
 		byName, _ := w.names.Known().Openings(r.Server, sides.Egress.Names)
 		p := ruleset.NewPermissions(firewall.Spec{Mode: policy.Enforce, Sides: sides}, func(netip.Addr) []policy.Entry { return byName })
@@ -142,12 +191,12 @@ func (w *workload) causedByChange(r *flow.Record) bool {
 			return true
 		}
 	}
-	return r.Protocol == identity.TCP && w.endsConnection(r, served)
+	return false
 }
 
 // endsConnection reports whether the kernel has sent a segment for a connection that is finished or revoked. A dropped
 // response that policy allows is neither, because that is an outage.
-func (w *workload) endsConnection(r *flow.Record, served ruleset.Access) bool {
+func (w *workload) endsConnection(r *flow.Record) bool {
 	d, err := sockdiag.OpenPath(w.Record().NetNS)
 	if err != nil {
 		return false
@@ -158,5 +207,5 @@ func (w *workload) endsConnection(r *flow.Record, served ruleset.Access) bool {
 
 	// A revoked outgoing connection stays open if the kernel cannot close it, or if its origin was unknown.
 	outgoing := r.ClientPort >= w.ClientPorts()
-	return finished || exists && (outgoing || !ruleset.NewSidePermissions(w.Spec().Sides.Ingress).Allows(served))
+	return finished || exists && (outgoing || !ruleset.NewSidePermissions(w.Spec().Sides.Ingress).Allows(servedAccess(r)))
 }

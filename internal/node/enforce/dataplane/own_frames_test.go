@@ -48,6 +48,29 @@ func TestReportOmitsFramesOfChange(t *testing.T) {
 	}
 }
 
+// The workload has no namespace, so no socket is found, as after its program has closed it.
+func TestRetransmissionOfClosedConnection(t *testing.T) {
+	w := monitoredWorkload(testManager(t), shopWorkload(0, "web").ID)
+	closed := firewall.Spec{Mode: policy.Enforce, Sides: policy.Sides{Egress: policy.Side{Isolated: true}}}
+	segment := flow.Record{Event: flow.Raw, Server: netip.MustParseAddr("198.51.100.7"), Protocol: identity.TCP, ClientPort: 40000, Port: 80}
+
+	end := w.recent.begin(firewall.Spec{Mode: policy.Learn}, closed)
+	segment.Time = time.Now()
+	end()
+	if !w.causedByChange(&segment) {
+		t.Error("a segment during the change is reported")
+	}
+
+	segment.Time = segment.Time.Add(time.Minute)
+	if !w.causedByChange(&segment) {
+		t.Error("its retransmission is reported")
+	}
+	segment.ClientPort++
+	if w.causedByChange(&segment) {
+		t.Error("a segment of another connection is not reported")
+	}
+}
+
 func TestFramesOfTakeover(t *testing.T) {
 	for _, differed := range []bool{true, false} {
 		dp, me := testManager(t), shopWorkload(0, "web")

@@ -91,6 +91,7 @@ type workload struct {
 	countedPeers countedPeers
 	held         helddenial.Holder
 	recent       recentChanges
+	revoked      revokedConnections
 	sessions     earlySessions
 	needsPolling atomic.Bool   // the goroutine has something to check every second
 	inode        atomic.Uint64 // of the namespace; 0 until it is open
