@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"time"
 )
 
 func init() {
@@ -51,6 +52,9 @@ func (p *player) lose(args []string) {
 	if !isCluster || p.team || p.folder || p.partitioned || len(p.terminal.lossAlerts()) > 0 {
 		return
 	}
+
+	// Edits within half a second count as one change, and the undo of this one must not include the previous command.
+	time.Sleep(time.Second - time.Since(p.lastTurn))
 
 	var opened []call
 	var alerts []lossAlert
