@@ -119,6 +119,7 @@ func (l loss) split(c api.ObjectChange) (part edits, namespaces []string, others
 	for _, e := range c.Policies {
 		before := setOf(api.PolicyText{PolicyName: e.PolicyName}, e.Before)
 		applies := func(x *identity.Workload) bool { return len(before.Applying(x)) > 0 }
+		restricts := func(x *identity.Workload) bool { return applies(x) && l.state.Enforces(x) }
 		current := l.state.Policies.Set.Find(policy.Key(e.PolicyName))
 		isPart := slices.ContainsFunc(l.findings, func(f finding) bool {
 			concerns := slices.ContainsFunc(f.workloads, applies) || f.isOpenedBy(current)
@@ -128,8 +129,8 @@ func (l loss) split(c api.ObjectChange) (part edits, namespaces []string, others
 		switch {
 		case isPart:
 			part.policies, own[e.Namespace] = append(part.policies, e), true
-		case e.Removed && e.Namespace != "" && !slices.ContainsFunc(l.state.View.In(e.Namespace), applies):
-			// Its service does not run. It has no finding yet, and restoring its policy changes no call.
+		case e.Removed && e.Namespace != "" && !slices.ContainsFunc(l.state.View.In(e.Namespace), restricts):
+			// Its service does not run or is not enforced. It has no finding, and restoring its policy blocks no call.
 		default:
 			others[e.Namespace] = true
 		}

@@ -50,6 +50,13 @@ func TestUndoRestoresTheLossAndNothingElse(t *testing.T) {
 			r.object("shop/db", "")
 			r.object("shop/closed", "")
 		}, "restore it: bulkhead undo 2;"},
+		{"the policy of a service that is not enforced is deleted too", func(r *rig) {
+			r.run("shop/db shop/web ops/api try/api")
+			r.object("try/closed", closed)
+			r.pass(time.Minute)
+			r.object("try/closed", "")
+			r.object("shop/closed", "")
+		}, "restore it: bulkhead undo 3;"},
 		{"the change also edits another namespace", func(r *rig) {
 			r.object("ops/closed", openPort)
 			r.label("shop", nil)
