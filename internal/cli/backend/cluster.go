@@ -57,6 +57,18 @@ func New(kube *clusterconn.Client, tunnel http.RoundTripper, o Options) *Cluster
 // Call it before the first request.
 func (b *Cluster) AllowOtherNamespaces() { b.options.OnlyNamespace = "" }
 
+// AssumeNamespace sets the namespace in which a team works, for a command whose arguments name it. It does not limit an
+// administrator. Call it before the first request.
+func (b *Cluster) AssumeNamespace(name string) {
+	scope := b.options.Scope
+	b.options.Scope = func() string {
+		if b.IsTeam() {
+			return name
+		}
+		return scope()
+	}
+}
+
 // IsTeam reports whether the requests so far were answered from one namespace, because RBAC denies access to the daemons.
 func (b *Cluster) IsTeam() bool { return b.graphs.Load() != nil }
 

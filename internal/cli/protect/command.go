@@ -144,6 +144,11 @@ func (v *flags) options(cmd *cobra.Command, env *cli.Env, names []string) (o Opt
 		return o, err
 	}
 
+	if env.Kube != nil && env.NamespaceFlag() == "" && len(names) > 0 {
+		if namespace, _, isQualified := strings.Cut(names[0], "/"); isQualified {
+			env.Backend.AssumeNamespace(namespace)
+		}
+	}
 	if o.Accept, err = env.Risks(cmd.Context(), o.Accept); err != nil {
 		return o, err
 	}

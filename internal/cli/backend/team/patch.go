@@ -67,6 +67,12 @@ func (g *Graphs) Patch(ctx context.Context, r api.PatchRequest) (api.Patch, erro
 	p.Effect.Overridable = decidesUnrecorded(b) || len(r.Revisions)+len(r.Reworks) > 0 && len(p.Effect.Changes) > 0
 	p.Subjects = subjects
 	p.Edges = nil // only the daemons record decisions
+
+	needsDaemons := func(line string) bool { return slices.Contains(strings.Fields(line), "--lookups") }
+	if slices.ContainsFunc(p.Commands, needsDaemons) {
+		p.Commands = slices.DeleteFunc(p.Commands, needsDaemons)
+		p.Obstacles = append(p.Obstacles, "only a cluster administrator can run protect --lookups, because it needs the daemons")
+	}
 	return p, err
 }
 
