@@ -4,11 +4,16 @@ import (
 	"net/netip"
 	"slices"
 	"strconv"
+	"time"
 )
 
 // The node of a pod is a client too. The matrix has no cells for it, so its calls have steps of their own.
 
-const nodeEnd = "node"
+const (
+	nodeEnd = "node"
+	// nodeAlertDelay is above the time from a node's call to its alert.
+	nodeAlertDelay = 3 * time.Second
+)
 
 // closeNode draws the two runs of protect that close the node of a project, between calls from the node.
 func (g *generator) closeNode() []string {
@@ -34,6 +39,9 @@ func (p *player) callFromNode(args []string) {
 	}
 	t := p.turn("node-call", func(t *turn) {
 		sendProbes(probes)
+		if p.witness != nil { // the next step of both releases must find the call's alert
+			time.Sleep(nodeAlertDelay)
+		}
 		t.after = t.before
 	})
 	p.checkLaw(1, func(k *checker) {
