@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 )
 
@@ -81,13 +82,14 @@ func (d difference) losesResolverPod() bool {
 	return change["direction"] == "egress" && change["gains"] == nil && isService(peer) && strings.HasSuffix(lost, fmt.Sprint("/", resolverPodPort))
 }
 
-// omitsAcknowledgedLookup reports whether a list of denials lacks a lookup whose alert is acknowledged.
-func (d difference) omitsAcknowledgedLookup() bool {
+// omitsAcknowledged reports whether a list of denials lacks a call or lookup whose alert is acknowledged.
+func (d difference) omitsAcknowledged() bool {
 	denial, _ := d.want.(object)
-	if d.subject != ".denials[]" || d.got != nil || denial["protocol"] != "lookup" {
+	if d.subject != ".denials[]" || d.got != nil {
 		return false
 	}
-	return slices.Contains(d.acknowledged, call{fmt.Sprint(denial["client"]), fmt.Sprint(denial["server"]), lookup})
+	port, _ := strconv.Atoi(fmt.Sprint(denial["port"])) // a lookup has none
+	return slices.Contains(d.acknowledged, call{fmt.Sprint(denial["client"]), fmt.Sprint(denial["server"]), port})
 }
 
 // raisesMode reports whether a service has a stricter mode than with the previous release.

@@ -310,7 +310,7 @@ var corrections = []*correction{
 		since: "v0.9.0", commands: "`protect`, `review`",
 		result: "They omit the blocked calls of an acknowledged alert until those occur again; `review --all` lists them. " +
 			"For a call that belongs to an attack, `deny` precedes `allow`.",
-		explains: func(d difference) bool { return d.in("protect") && d.omitsAcknowledgedLookup() },
+		explains: func(d difference) bool { return d.in("protect") && d.omitsAcknowledged() },
 	},
 	{
 		since: "v0.9.0", commands: "`bulkheadd`",

@@ -14,7 +14,7 @@ type outcome struct {
 	sent     map[call]bool // the calls that were made with real packets, and whether they passed
 	isIdle   bool          // the step has not found what it is about in the outputs
 
-	acknowledged []call // the denied lookups whose alerts are acknowledged, after a step with a command
+	acknowledged []call // the denied calls and lookups whose alerts are acknowledged, after a step with a command
 }
 
 // The subjects of the differences that are not about a JSON value.

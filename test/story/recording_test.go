@@ -74,25 +74,37 @@ func (p *player) outcomeOf(step string, turns, commands int) outcome {
 		maps.Copy(o.sent, t.sent)
 	}
 	if len(o.commands) > 0 {
-		o.acknowledged = p.terminal.acknowledgedLookups()
+		o.acknowledged = p.terminal.acknowledgedCalls()
 	}
 	return o
 }
 
-// acknowledgedLookups returns the denied lookups whose alerts are acknowledged.
-func (h *host) acknowledgedLookups() (lookups []call) {
+// acknowledgedCalls returns the denied calls and lookups whose alerts are acknowledged.
+func (h *host) acknowledgedCalls() (calls []call) {
 	var alerts []struct {
 		Kind           string
 		Client, Server struct{ Service, Name string }
-		Details        struct{ Acked string }
+		Details        struct {
+			Acked string
+			Edges []struct {
+				Server, Name string
+				Port         int
+			}
+		}
 	}
 	_ = h.request("/v1/alerts", nil, &alerts) // without a daemon, nothing is excused
 	for _, a := range alerts {
-		if a.Kind == "denied-lookup" && a.Details.Acked != "" {
-			lookups = append(lookups, call{a.Client.Service, a.Server.Name, lookup})
+		switch {
+		case a.Details.Acked == "":
+		case a.Kind == "denied-lookup":
+			calls = append(calls, call{a.Client.Service, a.Server.Name, lookup})
+		case a.Kind == "denied":
+			for _, e := range a.Details.Edges {
+				calls = append(calls, call{a.Client.Service, cmp.Or(e.Name, e.Server), e.Port})
+			}
 		}
 	}
-	return lookups
+	return calls
 }
 
 // readFolder returns the files of a folder, or none if it does not exist.
