@@ -28,10 +28,11 @@ var corrections = []*correction{
 	},
 	{
 		since: "v0.9.0", commands: "`protect`",
-		result: "The run that begins to try narrower rules for a service does not check whether it could be enforced. Calls that would break are listed by the next run.",
+		result: "A run that begins to try policies or narrower rules does not check whether the services that wait for the next run could be enforced. " +
+			"That run lists the calls that would break.",
 		explains: func(d difference) bool {
 			lacksBlockers := d.subject == ".services[].blockers" && d.got == nil && strings.Contains(string(toJSON(d.want)), `"risk":"breaks"`)
-			return d.in("protect") && lacksBlockers && len(d.current.servicesOf("try-narrow")) > 0
+			return d.in("protect") && lacksBlockers && len(d.current.servicesOf("alert", "try-narrow")) > 0
 		},
 	},
 	{
