@@ -169,9 +169,16 @@ func TestSwitchWithoutDaemonInCluster(t *testing.T) {
 		t.Errorf("the nodes without a daemon are %+v, %v; want one with one workload", s.Down, err)
 	}
 	a.do(api.ApplyRequest{Do: api.DoLift})
-	l.start(1).awaitSwitch(false)
+
+	// No daemon waits for the others at its start. The request is in force and reported until the lift arrives.
+	a.n.must(a.cmd.Process.Signal(syscall.SIGSTOP))
+	defer a.cmd.Process.Signal(syscall.SIGCONT)
+	b = l.start(1)
+	b.awaitSwitch(true)
+	a.n.must(a.cmd.Process.Signal(syscall.SIGCONT))
+	b.awaitSwitch(false)
 	a.awaitSwitch(false)
-	a.awaitEmergencies(0, 1)
+	a.awaitEmergencies(0, 2)
 }
 
 func TestSwitchWithoutDaemonRespectsSigning(t *testing.T) {
