@@ -144,6 +144,8 @@ func (r *Recorder) candidates(c *Call) []rules {
 		return []rules{w.active, next}
 	case c.Record.Time.Before(w.active.since):
 		return []rules{w.previous, w.active}
+	case c.Record.CountedSince.IsZero() || !c.Record.CountedSince.Before(w.active.since):
+		return []rules{w.active, next, w.previous}
 	}
 	return []rules{w.active, w.previous, next}
 }

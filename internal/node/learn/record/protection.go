@@ -127,7 +127,7 @@ func (w *workload) follow(c dataplane.Confirmed, now time.Time) {
 	}
 	if w.active.set != nil && (c.Mode != w.active.mode || !c.Policies.SameFor(w.active.set, w.identity)) {
 		w.previous = w.active
-		w.previous.until = now
+		w.previous.until = ordered.Later(stamp(now.Add(-c.Age)), w.active.since) // so its rows precede those of the new rules
 		w.active = rules{epoch: w.active.epoch + 1, since: now}
 	}
 	w.active.set, w.active.mode, w.active.quarantined = c.Policies, c.Mode, c.Quarantined

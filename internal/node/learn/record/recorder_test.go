@@ -19,6 +19,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/desired"
 	"github.com/bulkhead-firewall/bulkhead/internal/testkit/roottest"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -265,6 +266,31 @@ func TestEnforcementEndsWhenTheChangeBegins(t *testing.T) {
 	r.at(10).admit("db")
 	r.at(20).mode("shop/db", "alert")
 	r.at(30).want(api.RecordProtection, "0-10 open enforce", "10-17 enforced enforce", "17-30 open alert")
+}
+
+// The kernel has new rules before they are confirmed, so calls can meet them in between.
+func TestRowsKeepTheOrderOfUnconfirmedRules(t *testing.T) {
+	r := newRig(t, func(r *rig) { r.age = 2 * time.Second })
+	request := func(mode string) {
+		_, _, err := r.Desired.Apply(t.Context(), api.ApplyRequest{Mode: mode, Services: []string{"shop/db"}}, func(*desired.Plan) error { return nil })
+		r.must(err)
+	}
+	r.at(1).admit("db")
+	r.at(5).call(80, policy.Deny)
+
+	r.at(10)
+	request("alert")
+	r.at(11).call(80, policy.Alert)
+	r.at(12).History.Flush(false)
+	counted := r.at(13).packet(web, 80, policy.Deny)
+	counted.Repeat, counted.CountedSince = true, noon.Add(5*time.Second)
+	r.Observer.HandleRecord("db-1", counted)
+
+	r.at(14)
+	request("enforce")
+	r.at(15).call(80, policy.Deny)
+	r.at(16).History.Flush(false)
+	r.want(api.RecordCalls, "5-10 80 deny x2 shop/db since 1", "11-11 80 alert x1 shop/db since 10", "15-15 80 deny x1 shop/db since 14")
 }
 
 func TestRestartCountsNoCallTwice(t *testing.T) {
