@@ -72,7 +72,12 @@ func (l *Tracker) isEnabled() bool {
 func (l *Tracker) stop(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), lastSend)
 	defer cancel()
-	l.sendSummary(ctx, l.members(), true)
+	members := l.members()
+	if len(l.rounds.replicas) == 0 { // it may have joined after the last round
+		l.rounds.greetings = nil
+		l.greet(ctx, members)
+	}
+	l.sendSummary(ctx, members, true)
 	l.save()
 }
 

@@ -1,6 +1,7 @@
 package removednodes
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -8,17 +9,24 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
 )
 
-// unreportedLocked returns the services that run on each member that does not answer, or have run there since its summary.
-func (l *Tracker) unreportedLocked(members map[string]bool, current map[string]key) map[string][]string {
+// unreported is what has run on a member without its daemon reporting it.
+type unreported struct {
+	services []string
+	since    time.Time // the start of the first workload
+}
+
+// unreportedLocked returns what runs on each member that does not answer, or has run there since its summary.
+func (l *Tracker) unreportedLocked(members map[string]bool, current map[string]key) map[string]unreported {
 	if len(members) <= len(l.present)+1 {
 		return nil
 	}
-	services := map[string][]string{}
+	byNode := map[string]unreported{}
 	add := func(w *identity.Workload) {
 		_, isMember := members[w.Node]
 		_, answers := l.present[w.Node]
 		if isMember && !answers && !w.HostNetwork {
-			services[w.Node] = append(services[w.Node], w.Service.String())
+			u := byNode[w.Node]
+			byNode[w.Node] = unreported{append(u.services, w.Service.String()), ordered.Earlier(cmp.Or(u.since, w.Since), w.Since)}
 		}
 	}
 	for _, w := range l.env.Index.View().Workloads {
@@ -35,7 +43,17 @@ func (l *Tracker) unreportedLocked(members map[string]bool, current map[string]k
 			add(w)
 		}
 	}
-	return services
+	return byNode
+}
+
+// lastSeenLocked returns the end of the latest life of a name, or the zero time.
+func (l *Tracker) lastSeenLocked(node string) (end time.Time) {
+	for k, life := range l.lives {
+		if k.node == node {
+			end = ordered.Later(end, life.end())
+		}
+	}
+	return end
 }
 
 // LastServices returns the services that ran on a node shortly before its last summary or after it, and the time of that

@@ -191,15 +191,19 @@ func (l *Tracker) witness(members map[string]bool) {
 	}
 
 	now, current := l.now(), l.currentLocked(members)
-	services := l.unreportedLocked(members, current)
+	unreported := l.unreportedLocked(members, current)
 	for node := range members {
 		k, known := current[node]
-		if node == l.env.Config.Node || !known && len(services[node]) == 0 {
+		ran := unreported[node]
+		if node == l.env.Config.Node || !known && len(ran.services) == 0 {
 			continue
 		}
-		life := Life{Node: node, First: now, Seen: now, Services: withServices(nil, services[node])}
+		life := Life{Node: node, First: now, Seen: now, Services: withServices(nil, ran.services)}
 		if known {
 			life.Born, life.Summary = l.lives[k].Born, l.lives[k].Summary
+		} else { // its workloads started before it was noticed, but those of an earlier life are accounted for
+			began := ordered.Later(ran.since, l.lastSeenLocked(node))
+			life.First = ordered.Earlier(began.UTC().Truncate(time.Millisecond), now)
 		}
 		if _, answers := l.present[node]; answers {
 			l.putLocked(merge(l.lives[k], life)) // not worth a write

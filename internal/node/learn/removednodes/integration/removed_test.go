@@ -98,7 +98,18 @@ func TestNodeWithoutDaemon(t *testing.T) {
 	c.down = []string{"b"}
 	c.at(5).at(8)
 	c.down = nil
-	c.at(10).reports("a", "shop/db", "0-5 enforced", "5-8 unknown", "8-10 enforced", "5-8 b removed")
+	c.at(10).reports("a", "shop/db", "0-8 unknown", "8-10 enforced", "0-8 b removed")
+}
+
+func TestNodeLeavesBeforeItsFirstRound(t *testing.T) {
+	c := newCluster(t, "", "a")
+	c.run("a", "db", false)
+	c.at(10).start("b", t.TempDir())
+	end := c.run("b", "db", false)
+	c.now = minute(11)
+	end()
+	c.leave("b")
+	c.at(20).reports("a", "shop/db", "0-20 enforced", "10-11 b removed")
 }
 
 func TestAdoptedPodOfNewNode(t *testing.T) {
