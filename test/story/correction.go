@@ -92,6 +92,23 @@ func (d difference) omitsAcknowledged() bool {
 	return slices.Contains(d.acknowledged, call{fmt.Sprint(denial["client"]), fmt.Sprint(denial["server"]), port})
 }
 
+// onlyDefersBlockers reports whether each service that has lost its blockers is still to be enforced by a later run.
+func (d difference) onlyDefersBlockers() bool {
+	type service struct {
+		Name, Next string
+		Blockers   []object
+	}
+	var former, now struct{ Services []service }
+	_ = json.Unmarshal([]byte(d.previous.stdout), &former) // other output has no services
+	_ = json.Unmarshal([]byte(d.current.stdout), &now)
+
+	return !slices.ContainsFunc(now.Services, func(s service) bool {
+		hadBlockers := slices.ContainsFunc(former.Services, func(f service) bool { return f.Name == s.Name && len(f.Blockers) > 0 })
+		waits := s.Next == "enforce" && !slices.Contains(d.current.servicesOf("enforce"), s.Name)
+		return hadBlockers && len(s.Blockers) == 0 && !waits
+	})
+}
+
 // raisesMode reports whether a service has a stricter mode than with the previous release.
 func (d difference) raisesMode() bool {
 	order := []string{"learn", "alert", "enforce"}

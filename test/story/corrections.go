@@ -32,7 +32,7 @@ var corrections = []*correction{
 			"That run lists the calls that would break.",
 		explains: func(d difference) bool {
 			lacksBlockers := d.subject == ".services[].blockers" && d.got == nil && strings.Contains(string(toJSON(d.want)), `"risk":"breaks"`)
-			return d.in("protect") && lacksBlockers && len(d.current.servicesOf("alert", "try-narrow")) > 0
+			return d.in("protect") && lacksBlockers && len(d.current.servicesOf("alert", "try-narrow")) > 0 && d.onlyDefersBlockers()
 		},
 	},
 	{

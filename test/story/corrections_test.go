@@ -84,3 +84,49 @@ func TestCorrectionsExplainNoPlantedFault(t *testing.T) {
 		}
 	}
 }
+
+// These differences resemble a correction, and only one of each pair is that correction.
+func TestCorrectionsTellNearMisses(t *testing.T) {
+	typed := func(line, stdout string) typedCommand {
+		c := inKubernetes(line, exitNotYet, stdout, "alert").commands[0]
+		must(json.Unmarshal([]byte(stdout), c.command))
+		return c
+	}
+	withoutBlockers := func(next, steps string) difference {
+		const tries = `{"action":"alert","services":["shop/api"]}`
+		return difference{
+			subject: ".services[].blockers", want: []any{object{"risk": "breaks"}},
+			previous: typed("protect -n shop", `{"services":[{"name":"shop/db","blockers":[{"risk":"breaks"}]}]}`),
+			current:  typed("protect -n shop", `{"services":[{"name":"shop/db","next":"`+next+`"}],"steps":[`+tries+steps+`]}`),
+		}
+	}
+	warning := func(text string) difference {
+		status := typed("status", "{}")
+		return difference{subject: ".warningDetails[]", got: object{"text": text}, previous: status, current: status}
+	}
+	withoutDenial := func(acknowledged call) difference {
+		protect := typed("protect -n shop", "{}")
+		denial := object{"client": "shop/web", "server": "shop/db", "port": 5432.0}
+		return difference{subject: ".denials[]", want: denial, acknowledged: []call{acknowledged}, previous: protect, current: protect}
+	}
+
+	for _, c := range []struct {
+		name     string
+		d        difference
+		isListed bool
+	}{
+		{"the service waits for the next run", withoutBlockers("enforce", ""), true},
+		{"the service is enforced", withoutBlockers("enforce", `,{"action":"enforce","services":["shop/db"]}`), false},
+		{"the service counts as done", withoutBlockers("", ""), false},
+		{"the warning about a rename", warning("to carry the policies over, run a command"), true},
+		{"another warning", warning("the disk is full"), false},
+		{"the call is acknowledged", withoutDenial(call{"shop/web", "shop/db", 5432}), true},
+		{"another port is acknowledged", withoutDenial(call{"shop/web", "shop/db", 8080}), false},
+		{"another client is acknowledged", withoutDenial(call{"shop/api", "shop/db", 5432}), false},
+	} {
+		cause := find(corrections, func(x *correction) bool { return x.explains != nil && x.explains(c.d) })
+		if (cause != nil) != c.isListed {
+			t.Errorf("%s: explained by %+v, want a correction: %t", c.name, cause, c.isListed)
+		}
+	}
+}
