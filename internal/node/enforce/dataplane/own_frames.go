@@ -203,7 +203,8 @@ func (w *workload) endsConnection(r *flow.Record) bool {
 	}
 	defer d.Close()
 
-	exists, finished := d.Connection(netip.AddrPortFrom(r.Client, r.ClientPort), netip.AddrPortFrom(r.Server, r.Port))
+	ends := endsOf(r)
+	exists, finished := d.Connection(ends[0], ends[1])
 
 	// A revoked outgoing connection stays open if the kernel cannot close it, or if its origin was unknown.
 	outgoing := r.ClientPort >= w.ClientPorts()
