@@ -161,8 +161,8 @@ func TestSwitchWithoutDaemonInCluster(t *testing.T) {
 	a.awaitSwitch(true)
 	a.awaitEmergencies(1, 0)
 
-	// A lift on another node outranks an earlier request.
-	b.kill()
+	// A lift on another node outranks an earlier request. A kill could lose the alert, if b has just raised it.
+	b.stop()
 	l.nodes[1].mustSwitch()
 	s, err := a.client.Status(api.WithScope(ctx, api.Scope{Node: api.AllNodes}))
 	if err != nil || len(s.Down) != 1 || s.Down[0].Workloads != 1 {
