@@ -166,9 +166,11 @@ func (e *entry) decidedBy(rules rules, side policy.SideDecision) {
 	}
 	e.Policies = strings.Join(names, ",")
 
-	// The interval of a counter may reach beyond the lifetime of the rules.
+	// The interval of a counter may reach beyond the lifetime of the rules. It must end before any call that met the next
+	// ones. A logged packet has its own time, which is also its first.
 	if !rules.until.IsZero() {
-		e.Last = ordered.Earlier(e.Last, rules.until)
+		end := ordered.Earlier(ordered.Later(e.Time, rules.earliestUntil), rules.until)
+		e.Last = ordered.Earlier(e.Last, end)
 	}
 	e.Time = ordered.Earlier(ordered.Later(e.Time, rules.since), e.Last)
 }
@@ -245,7 +247,7 @@ func (r *Recorder) closeLocked(w *workload, remaining map[socket]*entry, now tim
 		e := *row
 		e.Count, e.Estimated, e.Time, e.Last = 0, true, ordered.Earlier(w.listed, now), now
 		if e.epoch != w.active.epoch {
-			e.Last = ordered.Later(e.Time, w.active.since)
+			e.Last = ordered.Later(e.Time, w.active.earliestSince)
 		}
 		r.addLocked(e, w.identity)
 	}

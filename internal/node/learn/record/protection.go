@@ -50,7 +50,10 @@ type rules struct {
 	mode         policy.Mode
 	quarantined  bool
 	epoch        uint64    // counts the changes that concerned the workload
-	since, until time.Time // zero for the first rules and for the active ones
+	since, until time.Time // as confirmed; zero for the first rules and for the active ones
+
+	// The writes that these confirmed began earlier, and the kernel may have had the new rules from then on.
+	earliestSince, earliestUntil time.Time
 }
 
 // Confirm records the active rules of a workload, or its end. It does no I/O.
@@ -126,9 +129,10 @@ func (w *workload) follow(c dataplane.Confirmed, now time.Time) {
 		return
 	}
 	if w.active.set != nil && (c.Mode != w.active.mode || !c.Policies.SameFor(w.active.set, w.identity)) {
+		began := ordered.Later(stamp(now.Add(-c.Age)), w.active.since)
 		w.previous = w.active
-		w.previous.until = ordered.Later(stamp(now.Add(-c.Age)), w.active.since) // so its rows precede those of the new rules
-		w.active = rules{epoch: w.active.epoch + 1, since: now}
+		w.previous.until, w.previous.earliestUntil = now, began
+		w.active = rules{epoch: w.active.epoch + 1, since: now, earliestSince: began}
 	}
 	w.active.set, w.active.mode, w.active.quarantined = c.Policies, c.Mode, c.Quarantined
 }

@@ -19,7 +19,6 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
-	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/desired"
 	"github.com/bulkhead-firewall/bulkhead/internal/testkit/roottest"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -271,26 +270,52 @@ func TestEnforcementEndsWhenTheChangeBegins(t *testing.T) {
 // The kernel has new rules before they are confirmed, so calls can meet them in between.
 func TestRowsKeepTheOrderOfUnconfirmedRules(t *testing.T) {
 	r := newRig(t, func(r *rig) { r.age = 2 * time.Second })
-	request := func(mode string) {
-		_, _, err := r.Desired.Apply(t.Context(), api.ApplyRequest{Mode: mode, Services: []string{"shop/db"}}, func(*desired.Plan) error { return nil })
-		r.must(err)
-	}
 	r.at(1).admit("db")
 	r.at(5).call(80, policy.Deny)
 
-	r.at(10)
-	request("alert")
+	r.at(10).unconfirmedMode("alert")
 	r.at(11).call(80, policy.Alert)
 	r.at(12).History.Flush(false)
 	counted := r.at(13).packet(web, 80, policy.Deny)
 	counted.Repeat, counted.CountedSince = true, noon.Add(5*time.Second)
 	r.Observer.HandleRecord("db-1", counted)
 
-	r.at(14)
-	request("enforce")
+	r.at(14).unconfirmedMode("enforce")
 	r.at(15).call(80, policy.Deny)
 	r.at(16).History.Flush(false)
 	r.want(api.RecordCalls, "5-10 80 deny x2 shop/db since 1", "11-11 80 alert x1 shop/db since 10", "15-15 80 deny x1 shop/db since 14")
+}
+
+// A pool reconnects as soon as the new rules close its connection.
+func TestRevokedConnectionPrecedesItsDenial(t *testing.T) {
+	r := newRig(t, func(r *rig) { r.age = 2 * time.Second })
+	r.at(1).admit("db")
+	r.at(2).mode("shop/db", "alert")
+	r.at(3).call(80, policy.Alert)
+	r.open = []flow.Record{r.packet(web, 80, policy.Alert)}
+	r.at(60).History.Stopping() // lists the open connections
+
+	r.at(70).unconfirmedMode("enforce")
+	r.open = nil
+	r.at(71).call(80, policy.Deny)
+	r.at(72).History.Flush(false)
+	r.at(120).History.Stopping()
+	r.want(api.RecordCalls, "3-70 80 alert x1 shop/db since 2", "71-71 80 deny x1 shop/db since 70")
+}
+
+func TestSlowChangeKeepsTimeAndRuleOfLateRecords(t *testing.T) {
+	r := newRig(t)
+	r.at(1).admit("db")
+	r.age = 25 * time.Second
+	late := r.at(99).packet(web, 80, policy.Deny)
+	r.at(100).mode("shop/db", "alert")
+	r.Observer.HandleRecord("db-1", late)
+
+	r.at(101).History.Flush(false)
+	counted := r.at(102).packet(web, 81, policy.Deny)
+	counted.Repeat, counted.CountedSince = true, noon.Add(92*time.Second)
+	r.Observer.HandleRecord("db-1", counted)
+	r.want(api.RecordCalls, "92-92 81 deny x1 shop/db since 1", "99-99 80 deny x1 shop/db since 1")
 }
 
 func TestRestartCountsNoCallTwice(t *testing.T) {

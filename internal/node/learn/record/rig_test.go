@@ -139,6 +139,13 @@ func (r *rig) mode(service, mode string) {
 	r.apply(api.ApplyRequest{Mode: mode, Services: []string{service}})
 }
 
+// unconfirmedMode changes the mode of db. The history learns of the new rules only at the next flush.
+func (r *rig) unconfirmedMode(mode string) {
+	r.t.Helper()
+	_, _, err := r.Desired.Apply(r.t.Context(), api.ApplyRequest{Mode: mode, Services: []string{"shop/db"}}, func(*desired.Plan) error { return nil })
+	r.must(err)
+}
+
 // packet returns the record of a call to db.
 func (r *rig) packet(from netip.Addr, port int, v policy.Verdict) flow.Record {
 	event := flow.NewConnection
