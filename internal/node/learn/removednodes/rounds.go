@@ -75,7 +75,9 @@ func (l *Tracker) stop(ctx context.Context) {
 	members := l.members()
 	if len(l.rounds.replicas) == 0 { // it may have joined after the last round
 		l.rounds.greetings = nil
-		l.greet(ctx, members)
+		briefly, cancel := context.WithTimeout(ctx, lastSend/4) // a member that hangs must leave time for the summary
+		defer cancel()
+		l.greet(briefly, members)
 	}
 	l.sendSummary(ctx, members, true)
 	l.save()

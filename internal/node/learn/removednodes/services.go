@@ -46,8 +46,10 @@ func (l *Tracker) unreportedLocked(members map[string]bool, current map[string]k
 	return byNode
 }
 
-// lastSeenLocked returns the end of the latest life of a name, or the zero time.
-func (l *Tracker) lastSeenLocked(node string) (end time.Time) {
+// accountedUntilLocked returns the time before which the workloads of a name belong to its earlier lives. Other nodes may
+// know such a life from before this daemon started.
+func (l *Tracker) accountedUntilLocked(node string) time.Time {
+	end := l.started
 	for k, life := range l.lives {
 		if k.node == node {
 			end = ordered.Later(end, life.end())

@@ -41,6 +41,7 @@ type Tracker struct {
 	history History
 	tell    *fanout.Call[message, message]
 	fetch   *fanout.Call[request, response]
+	started time.Time
 	rounds  rounds // used only by Run
 
 	saving sync.Mutex // held while files are written; taken before mu
@@ -58,6 +59,7 @@ type Tracker struct {
 func New(e env.Env, history History) *Tracker {
 	l := &Tracker{env: e, history: history, lives: map[key]Life{}, present: map[string]key{},
 		ended: map[string]bool{}, left: map[key]bool{}, dirty: map[key]bool{}}
+	l.started = l.now()
 	l.registerCalls()
 	return l
 }
@@ -201,8 +203,8 @@ func (l *Tracker) witness(members map[string]bool) {
 		life := Life{Node: node, First: now, Seen: now, Services: withServices(nil, ran.services)}
 		if known {
 			life.Born, life.Summary = l.lives[k].Born, l.lives[k].Summary
-		} else { // its workloads started before it was noticed, but those of an earlier life are accounted for
-			began := ordered.Later(ran.since, l.lastSeenLocked(node))
+		} else { // its workloads started before it was noticed
+			began := ordered.Later(ran.since, l.accountedUntilLocked(node))
 			life.First = ordered.Earlier(began.UTC().Truncate(time.Millisecond), now)
 		}
 		if _, answers := l.present[node]; answers {

@@ -73,6 +73,24 @@ func (t transport) Ask(ctx context.Context, name, what string, body []byte) ([]b
 	return t.alive[name].Hub.Handlers()[what](ctx, t.self, body)
 }
 
+// besideHungNode adds a member that never answers.
+type besideHungNode struct{ transport }
+
+func (t besideHungNode) Peers() (alive, down []string) {
+	alive, down = t.transport.Peers()
+	return append(alive, "hung"), down
+}
+
+func (t besideHungNode) Ask(ctx context.Context, name, what string, body []byte) ([]byte, error) {
+	if name == "hung" {
+		<-ctx.Done()
+	}
+	if err := ctx.Err(); err != nil {
+		return nil, err
+	}
+	return t.transport.Ask(ctx, name, what, body)
+}
+
 func (c *cluster) start(name, dir string) {
 	n := nodetest.Create(c.t, dir, func() time.Time { return c.now }, func(cfg *config.Config) {
 		cfg.Node, cfg.History.Store = name, c.store
@@ -117,6 +135,14 @@ func (c *cluster) run(name, app string, adopted bool) (end func()) {
 		n.Index.Withdraw(id, identity.SourceCNI)
 		n.History.Confirm(id)
 	}
+}
+
+// list lets a node learn from the Kubernetes API that a pod of db has run on another node since noon.
+func (c *cluster) list(name, other string) {
+	c.alive[name].Index.Upsert(identity.Workload{
+		ID: "far", Namespace: "shop", Name: "far", Labels: identity.Labels{"app": "db"}, Service: identity.Service{Namespace: "shop", Name: "db"},
+		Addrs: []netip.Addr{netip.MustParseAddr("198.51.100.1")}, Node: other, Source: identity.SourceKube, Since: noon,
+	})
 }
 
 func (c *cluster) leave(name string) {

@@ -92,19 +92,37 @@ func TestNodeEndsWithItsReplicas(t *testing.T) {
 func TestNodeWithoutDaemon(t *testing.T) {
 	c := newCluster(t, "", "a")
 	c.run("a", "db", false)
-	c.alive["a"].Index.Upsert(identity.Workload{ID: "far", Namespace: "shop", Name: "far", Node: "b", Source: identity.SourceKube,
-		Labels: identity.Labels{"app": "db"}, Service: identity.Service{Namespace: "shop", Name: "db"},
-		Addrs: []netip.Addr{netip.MustParseAddr("198.51.100.1")}, Since: noon})
+	c.list("a", "b")
 	c.down = []string{"b"}
 	c.at(5).at(8)
 	c.down = nil
 	c.at(10).reports("a", "shop/db", "0-8 unknown", "8-10 enforced", "0-8 b removed")
 }
 
+func TestReplacementJoinsBeforeTheRemoval(t *testing.T) {
+	c := newCluster(t, "", "a", "b")
+	c.run("a", "db", false)
+	c.run("b", "db", false)
+	c.at(1000)
+	delete(c.alive, "b")
+	c.down = []string{"b"}
+	c.at(1001).start("c", t.TempDir())
+	c.list("c", "b")
+	c.at(1002).at(1005)
+
+	c.down = nil
+	c.alive["c"].Index.Withdraw("far", identity.SourceKube)
+	c.at(1010).at(1020).at(1030).at(1040).at(1050)
+	for _, from := range []string{"a", "c"} {
+		c.reports(from, "shop/db", "0-1000 enforced", "1000-1005 unknown", "1005-1050 enforced", "0-1005 b removed")
+	}
+}
+
 func TestNodeLeavesBeforeItsFirstRound(t *testing.T) {
 	c := newCluster(t, "", "a")
 	c.run("a", "db", false)
 	c.at(10).start("b", t.TempDir())
+	c.alive["b"].Hub.Connect(besideHungNode{transport{c, "b"}})
 	end := c.run("b", "db", false)
 	c.now = minute(11)
 	end()
