@@ -25,7 +25,9 @@ const (
 	// maxRecentChanges limits the changes that are remembered for records that have not been read yet.
 	maxRecentChanges = 16
 	// maxRevoked limits the revoked connections that are remembered for each workload.
-	maxRevoked = 64
+	maxRevoked = 1024
+	// retransmitsFor exceeds the time for which the kernel retransmits a segment, which is about a quarter of an hour.
+	retransmitsFor = 20 * time.Minute
 )
 
 // recentChanges has the latest changes of a workload's rules. The zero value is ready for use.
@@ -129,8 +131,8 @@ func (c *recentChanges) at(t time.Time) (out []recentChange) {
 // cannot close retransmits until its program closes it, and its socket may be gone when the last record is read. The zero
 // value is ready for use.
 type revokedConnections struct {
-	mu     sync.Mutex
-	latest [][2]netip.AddrPort // oldest first
+	mu    sync.Mutex
+	since map[[2]netip.AddrPort]time.Time
 }
 
 func endsOf(r *flow.Record) [2]netip.AddrPort {
@@ -140,16 +142,20 @@ func endsOf(r *flow.Record) [2]netip.AddrPort {
 func (c *revokedConnections) has(r *flow.Record) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return slices.Contains(c.latest, endsOf(r))
+	since, known := c.since[endsOf(r)]
+	return known && r.Time.Sub(since) < retransmitsFor
 }
 
 func (c *revokedConnections) add(r *flow.Record) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if len(c.latest) == maxRevoked {
-		c.latest = slices.Delete(c.latest, 0, 1)
+	if c.since == nil {
+		c.since = map[[2]netip.AddrPort]time.Time{}
 	}
-	c.latest = append(c.latest, endsOf(r))
+	maps.DeleteFunc(c.since, func(_ [2]netip.AddrPort, since time.Time) bool { return r.Time.Sub(since) >= retransmitsFor })
+	if len(c.since) < maxRevoked {
+		c.since[endsOf(r)] = r.Time
+	}
 }
 
 // causedByChange reports whether a frame that the guard dropped has passed the rules in the namespace.

@@ -52,22 +52,30 @@ func TestReportOmitsFramesOfChange(t *testing.T) {
 func TestRetransmissionOfClosedConnection(t *testing.T) {
 	w := monitoredWorkload(testManager(t), shopWorkload(0, "web").ID)
 	closed := firewall.Spec{Mode: policy.Enforce, Sides: policy.Sides{Egress: policy.Side{Isolated: true}}}
-	segment := flow.Record{Event: flow.Raw, Server: netip.MustParseAddr("198.51.100.7"), Protocol: identity.TCP, ClientPort: 40000, Port: 80}
+	segment := flow.Record{Event: flow.Raw, Server: netip.MustParseAddr("198.51.100.7"), Protocol: identity.TCP, Port: 80}
 
 	end := w.recent.begin(firewall.Spec{Mode: policy.Learn}, closed)
-	segment.Time = time.Now()
+	changed := time.Now()
 	end()
-	if !w.causedByChange(&segment) {
-		t.Error("a segment during the change is reported")
-	}
 
-	segment.Time = segment.Time.Add(time.Minute)
-	if !w.causedByChange(&segment) {
-		t.Error("its retransmission is reported")
-	}
-	segment.ClientPort++
-	if w.causedByChange(&segment) {
-		t.Error("a segment of another connection is not reported")
+	const pool = 100
+	for _, c := range []struct {
+		name      string
+		after     time.Duration
+		firstPort uint16
+		want      bool
+	}{
+		{"a segment during the change", 0, 40000, true},
+		{"its retransmission", time.Minute, 40000, true},
+		{"a segment of another connection", time.Minute, 40000 + pool, false},
+		{"a segment after the kernel has given up", time.Hour, 40000, false},
+	} {
+		for i := range uint16(pool) {
+			segment.Time, segment.ClientPort = changed.Add(c.after), c.firstPort+i
+			if got := w.causedByChange(&segment); got != c.want {
+				t.Fatalf("%s, from port %d: attributed to the change: %t, want %t", c.name, segment.ClientPort, got, c.want)
+			}
+		}
 	}
 }
 
