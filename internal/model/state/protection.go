@@ -15,6 +15,7 @@ import (
 type Rules struct {
 	Mode       policy.Mode
 	Policies   uint64 // the [Digest] of the policies that they were compiled from
+	Lookups    uint64 `json:",omitempty"` // their [LookupsDigest]; 0 from earlier releases
 	Quarantine string `json:",omitempty"` // the reason
 	Problem    string `json:",omitempty"` // why they are not up to date
 	Superseded bool   `json:",omitempty"` // the node has received other policies, and is about to apply them
@@ -64,6 +65,18 @@ func (d Digest) Of(set *policy.Set, w *identity.Workload) (sum uint64) {
 		}
 	}
 	return sum
+}
+
+// LookupsDigest hashes the names that a workload may look up, because a [Digest] omits a policy that only lists those.
+// It is 1 if no policy restricts them.
+func LookupsDigest(set *policy.Set, w *identity.Workload) uint64 {
+	rules := set.Lookups(w)
+	if len(rules.Policies) == 0 {
+		return 1
+	}
+	h := fnv.New64a()
+	fmt.Fprint(h, slices.Sorted(maps.Keys(rules.Names)))
+	return h.Sum64()
 }
 
 // ofPolicy returns the cached hash of a policy. It is 0 for nil, which stands for a missing AddressGroup.
@@ -177,7 +190,7 @@ func (t *Table) Of(w *identity.Workload) api.Protection {
 	}
 	mode := t.DesiredMode(w)
 	set := t.State.SetOf(w.ID)
-	if why := t.whyUnconfirmed(w, mode, t.digest.Of(set, w)); why != "" {
+	if why := t.whyUnconfirmed(w, mode, set); why != "" {
 		return api.Protection{Status: api.ProtectionUnconfirmed, Reason: why}
 	}
 	return ProtectionBy(set, mode, w)
@@ -210,7 +223,7 @@ func Restricts(set *policy.Set, w *identity.Workload) bool {
 }
 
 // whyUnconfirmed explains why the node of a workload has not confirmed the desired mode and policies, or returns "".
-func (t *Table) whyUnconfirmed(w *identity.Workload, mode policy.Mode, digest uint64) string {
+func (t *Table) whyUnconfirmed(w *identity.Workload, mode policy.Mode, set *policy.Set) string {
 	node := NodeOf(t.State.View, w)
 	report, queried := t.reports[node]
 	rules, reported := report.Workloads[RulesKey(w)]
@@ -232,8 +245,11 @@ func (t *Table) whyUnconfirmed(w *identity.Workload, mode policy.Mode, digest ui
 		return fmt.Sprintf("its node %s has not applied its quarantine yet", node)
 	case rules.Mode != mode:
 		return fmt.Sprintf("its node %s still applies mode %s", node, rules.Mode)
-	case rules.Policies != digest && mode != policy.Learn && rules.Quarantine == "":
+	case mode == policy.Learn || rules.Quarantine != "": // its policies have no effect
+	case rules.Policies != t.digest.Of(set, w):
 		return fmt.Sprintf("its node %s applies another version of its policies", node)
+	case rules.Lookups != 0 && rules.Lookups != LookupsDigest(set, w):
+		return fmt.Sprintf("its node %s applies another list of its allowed lookups", node)
 	}
 	return ""
 }

@@ -3,11 +3,8 @@ package dataplane
 import (
 	"cmp"
 	"fmt"
-	"maps"
-	"slices"
 	"time"
 
-	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/flowlog"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/resolve"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
@@ -34,8 +31,9 @@ func (dp *Manager) ActiveRules() state.Report {
 		}
 		active := w.Active()
 		rules := state.Rules{Mode: active.Spec.Mode}
-		if rules.Problem = w.problem(active, now, indexed); rules.Problem == "" {
+		if rules.Problem = w.problem(active, now); rules.Problem == "" {
 			rules.Policies = digest.Of(active.policies, indexed)
+			rules.Lookups = state.LookupsDigest(active.policies, indexed)
 			wanted := now.SetOf(w.id)
 			rules.Superseded = wanted != active.policies && digest.Of(wanted, indexed) != rules.Policies
 		}
@@ -50,27 +48,17 @@ func (dp *Manager) ActiveRules() state.Report {
 }
 
 // problem explains why the active rules of a workload cannot be confirmed, or returns "".
-func (w *workload) problem(active activeRules, now *state.State, me *identity.Workload) string {
+func (w *workload) problem(active activeRules, now *state.State) string {
 	shouldBeIsolated := now.SetOf(w.id) != now.Policies.Set
 	switch why, lag := w.fault(active, now), w.lag(); {
 	case why != "":
 		return why
 	case active.isolated != shouldBeIsolated: // only this node knows the quarantines of its responses
 		return "a change of its quarantine is not active yet"
-	case !allowSameLookups(active.policies, now.SetOf(w.id), me): // the digest omits a policy that only has a list
-		return "a change of its allowed lookups is not active yet"
 	case lag > maxLag:
 		return fmt.Sprintf("its rules are %s behind", lag.Round(time.Second))
 	}
 	return ""
-}
-
-func allowSameLookups(a, b *policy.Set, me *identity.Workload) bool {
-	if a == b {
-		return true
-	}
-	x, y := a.Lookups(me), b.Lookups(me)
-	return x.Restricted() == y.Restricted() && slices.Equal(slices.Sorted(maps.Keys(x.Names)), slices.Sorted(maps.Keys(y.Names)))
 }
 
 // fault is like problem, but ignores a change that is on its way.
