@@ -70,6 +70,8 @@ type QuarantineResult struct {
 
 	Fronts []QuarantinedFront `json:"fronts,omitempty"` // the Kubernetes Services that also have other backends
 	Ended  []string           `json:"ended,omitempty"`  // the ended workloads whose quarantines the lift of a service includes
+
+	NotFound []string `json:"notFound,omitempty"` // the names in Quarantines for which a lift finds nothing to end
 }
 
 // QuarantinedFront is a Kubernetes Service of which some ready backends are in quarantine, and others are not.

@@ -129,7 +129,9 @@ func TestQuarantineEnds(t *testing.T) {
 
 	n.must(ad.reaches(cart.v4, 8080))
 	d.awaitQuarantines(t, "response shop/ad-1")
-	d.quarantine(t, api.QuarantineRequest{Services: []string{"shop/ad"}, Lift: true})
+	if r := d.quarantine(t, api.QuarantineRequest{Services: []string{"shop/ad", "shop/web"}, Lift: true}); !slices.Equal(r.NotFound, []string{"shop/web"}) {
+		t.Errorf("the lift has found nothing for %q, want only the service whose quarantine has expired", r.NotFound)
+	}
 	n.must(ad.reaches(db.v4, 8080))
 
 	// No rule would help a client that has lost a quarantined server.

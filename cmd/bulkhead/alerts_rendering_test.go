@@ -147,7 +147,14 @@ func TestQuarantineRendersItsJSON(t *testing.T) {
 			t.Errorf("status advises %+v, want also %+v", stated, r.Advice[0])
 		}
 
-		h.must(strings.TrimPrefix(r.Advice[0].Command, "bulkhead ") + " --yes")
+		lift := strings.TrimPrefix(r.Advice[0].Command, "bulkhead ") + " --yes"
+		if out := h.must(lift); !strings.Contains(out, "Released: shop/between.") {
+			t.Errorf("the advice: got %q", out)
+		}
+		if out := h.must(lift); !strings.HasPrefix(out, "No quarantine to lift: shop/between.\n") || strings.Contains(out, "Released") {
+			t.Errorf("a second lift: got %q", out)
+		}
+		checkRendering(h, lift, alertcmd.PrintQuarantine)
 		if out := h.must("quarantine"); out != "Nothing is in quarantine.\n" {
 			t.Errorf("after the advice: got %q", out)
 		}

@@ -29,6 +29,18 @@ func quarantineNames(p cli.Platform, r api.QuarantineResult) []string {
 	return cli.Names(r.Quarantines, func(q api.Quarantine) string { return quarantineName(p, q, r.Workloads) })
 }
 
+// splitNames returns the names of the targets that a request changes, and of those for which a lift finds no quarantine.
+func splitNames(p cli.Platform, r api.QuarantineResult) (changed, notFound []string) {
+	for _, q := range r.Quarantines {
+		if name := quarantineName(p, q, r.Workloads); slices.Contains(r.NotFound, q.Name) {
+			notFound = append(notFound, name)
+		} else {
+			changed = append(changed, name)
+		}
+	}
+	return changed, notFound
+}
+
 // PrintQuarantine prints the result of "quarantine" with an argument. The command prints its two parts around the prompt.
 func PrintQuarantine(v cli.View, r QuarantineResult) {
 	printQuarantinePreview(v, r.QuarantineResult)
@@ -39,7 +51,15 @@ func PrintQuarantine(v cli.View, r QuarantineResult) {
 
 // printQuarantinePreview says what a request covers, and who loses it.
 func printQuarantinePreview(v cli.View, r api.QuarantineResult) {
-	subject := count.List(quarantineNames(v.Platform, r), maxNames)
+	changed, notFound := splitNames(v.Platform, r)
+	if len(notFound) > 0 {
+		v.Prose("No quarantine to lift: %s.", count.List(notFound, maxNames))
+	}
+	if len(changed) == 0 {
+		return
+	}
+
+	subject := count.List(changed, maxNames)
 	if r.Lifted {
 		v.Prose("The policies and the mode of %s will apply again.", subject)
 		if len(r.Ended) > 0 {
@@ -81,8 +101,11 @@ func printFronts(v cli.View, fronts []api.QuarantinedFront) {
 
 // printQuarantineOutcome ends with the command that lifts a new quarantine.
 func printQuarantineOutcome(v cli.View, r QuarantineResult) {
-	names, first := count.List(quarantineNames(v.Platform, r.QuarantineResult), maxNames), r.Quarantines[0]
+	changed, _ := splitNames(v.Platform, r.QuarantineResult)
+	names, first := count.List(changed, maxNames), r.Quarantines[0]
 	switch {
+	case len(changed) == 0:
+		v.Prose("Nothing was released.")
 	case r.Complete && r.Lifted:
 		v.Prose("Released: %s.", names)
 	case r.Complete && first.Until.IsZero():

@@ -40,19 +40,24 @@ func (b *Cluster) quarantine(ctx context.Context, r api.QuarantineRequest) (api.
 		return preview, err
 	}
 
+	var lifted []state.QuarantineOrder
 	if r.Alert != "" {
 		for _, q := range preview.Quarantines {
 			dry.Workloads = append(dry.Workloads, q.Name)
 		}
-		err = b.annotate(ctx, dry, preview) // only checks the right
+		_, err = b.annotate(ctx, dry, preview) // only checks the right
 	} else {
-		err = b.annotate(ctx, r, preview)
+		lifted, err = b.annotate(ctx, r, preview)
 	}
+	preview.NotFound = stillNotFound(preview, lifted)
 	fragile := b.replacementWarnings(ctx, r)
 	preview.Warnings = append(preview.Warnings, fragile...)
 	switch {
 	case err != nil || r.DryRun:
 		return preview, err
+	case b.IsTeam() && len(preview.NotFound) == len(preview.Quarantines):
+		preview.Warnings = append(preview.Warnings, "only administrators can see and lift the quarantines that are not stored in the Namespace")
+		return preview, nil
 	case b.IsTeam():
 		preview.Warnings = append(preview.Warnings, "it is stored in the Namespace, but only administrators can see whether the nodes have applied it")
 		return preview, nil
@@ -70,10 +75,23 @@ func (b *Cluster) quarantine(ctx context.Context, r api.QuarantineRequest) (api.
 			out.Quarantines[i].Source = state.QuarantineByNamespace
 		}
 		out.Warnings = append(out.Warnings, fragile...)
+		out.NotFound = stillNotFound(out, lifted)
 		out.Clients, out.Ended = preview.Clients, preview.Ended // the daemon may have seen the annotation already
 		err = withSuffix(err, "; the change is stored in the Namespace")
 	}
 	return out, err
+}
+
+// stillNotFound returns the field NotFound of a result, without the targets for which a Namespace had an order. A daemon may
+// not have received that order yet, or may have received its removal already.
+func stillNotFound(r api.QuarantineResult, lifted []state.QuarantineOrder) (names []string) {
+	for _, q := range r.Quarantines {
+		target, _ := state.ParseQuarantineTarget(q.Kind, q.Name) // it is the name of an order
+		if slices.Contains(r.NotFound, q.Name) && !slices.ContainsFunc(lifted, target.Includes) {
+			names = append(names, q.Name)
+		}
+	}
+	return names
 }
 
 // replacementWarnings names the Namespaces of a request that a controller overwrites as a whole, which lifts their quarantines.
@@ -133,6 +151,9 @@ func (b *Cluster) previewAsTeam(ctx context.Context, r api.QuarantineRequest) (_
 			services = append(services, o.Service)
 		}
 		out.Quarantines = append(out.Quarantines, o.Row())
+		if r.Lift { // a team can lift only the orders of its Namespace, which are read later
+			out.NotFound = append(out.NotFound, o.String())
+		}
 	}
 
 	if r.Lift {
@@ -167,12 +188,12 @@ func (b *Cluster) serviceOf(ctx context.Context, namespace, pod string) string {
 }
 
 // annotate writes the services and workloads of a request to their Namespaces. Its preview has the services of those
-// workloads, and the ended ones that a lift includes.
-func (b *Cluster) annotate(ctx context.Context, r api.QuarantineRequest, preview api.QuarantineResult) error {
+// workloads, and the ended ones that a lift includes. It returns the orders that it has lifted.
+func (b *Cluster) annotate(ctx context.Context, r api.QuarantineRequest, preview api.QuarantineResult) (lifted []state.QuarantineOrder, err error) {
 	r.Workloads = slices.Concat(r.Workloads, preview.Ended)
 	orders, err := state.QuarantineOrdersOf(r, time.Now().UTC().Truncate(time.Millisecond))
 	if err != nil {
-		return err
+		return nil, err
 	}
 	who := b.kube.User(ctx)
 	byNamespace := map[string][]state.QuarantineOrder{}
@@ -189,7 +210,7 @@ func (b *Cluster) annotate(ctx context.Context, r api.QuarantineRequest, preview
 			for _, pod := range s.Workloads {
 				if s.Name == o.String() {
 					lift := o
-					lift.Kind, lift.Name = api.QuarantineOfWorkload, pod
+					lift.Kind, lift.Name, lift.Service = api.QuarantineOfWorkload, pod, s.Name
 					byNamespace[o.Namespace] = append(byNamespace[o.Namespace], lift)
 				}
 			}
@@ -198,38 +219,44 @@ func (b *Cluster) annotate(ctx context.Context, r api.QuarantineRequest, preview
 
 	for _, namespace := range slices.Sorted(maps.Keys(byNamespace)) {
 		const maxAttempts = 5
-		err := b.patchQuarantines(ctx, namespace, byNamespace[namespace], r.DryRun)
+		removed, err := b.patchQuarantines(ctx, namespace, byNamespace[namespace], r.DryRun)
 		for attempt := 1; api.HasCode(err, api.Conflict) && attempt < maxAttempts; attempt++ {
-			err = b.patchQuarantines(ctx, namespace, byNamespace[namespace], r.DryRun)
+			removed, err = b.patchQuarantines(ctx, namespace, byNamespace[namespace], r.DryRun)
 		}
 		var refusal *api.Error
 		if errors.As(err, &refusal) && refusal.Code == api.Denied {
-			return api.Errorf(api.Denied, "%v; like a mode, a quarantine needs the right to patch the Namespace %s; ask an administrator", err, namespace)
+			return nil, api.Errorf(api.Denied, "%v; like a mode, a quarantine needs the right to patch the Namespace %s; ask an administrator", err, namespace)
 		} else if err != nil {
-			return err
+			return nil, err
 		}
+		lifted = append(lifted, removed...)
 	}
-	return nil
+	return lifted, nil
 }
 
 // patchQuarantines edits the annotation of one Namespace. It fails if that has changed since it was read. Tools such as
 // Argo CD and Flux keep the keys of [lastingManager], so it is written even if they manage the Namespace.
 //
 // A lift first replaces its entry, so that the daemons learn its author. A second write then removes it.
-func (b *Cluster) patchQuarantines(ctx context.Context, namespace string, orders []state.QuarantineOrder, dryRun bool) error {
+func (b *Cluster) patchQuarantines(ctx context.Context, namespace string, orders []state.QuarantineOrder, dryRun bool) (lifted []state.QuarantineOrder, err error) {
 	list, version, err := b.annotatedQuarantines(ctx, namespace)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	for _, o := range orders {
-		before := len(list)
-		list = slices.DeleteFunc(list, func(old state.QuarantineOrder) bool { return old.QuarantineTarget == o.QuarantineTarget })
-		if !o.Lift || len(list) < before {
-			list = append(list, o)
+		isReplaced := func(old state.QuarantineOrder) bool { return old.QuarantineTarget == o.QuarantineTarget }
+		if o.Lift {
+			i := slices.IndexFunc(list, isReplaced)
+			if i < 0 {
+				continue
+			}
+			o.Service = cmp.Or(o.Service, list[i].Service)
+			lifted = append(lifted, o)
 		}
+		list = append(slices.DeleteFunc(list, isReplaced), o)
 	}
 	if len(list) > state.MaxQuarantines {
-		return api.Errorf(api.BadRequest, "more than %d quarantines in namespace %s; lift some, or quarantine whole services", state.MaxQuarantines, namespace)
+		return nil, api.Errorf(api.BadRequest, "more than %d quarantines in namespace %s; lift some, or quarantine whole services", state.MaxQuarantines, namespace)
 	}
 
 	var value any // null removes the annotation
@@ -246,10 +273,10 @@ func (b *Cluster) patchQuarantines(ctx context.Context, namespace string, orders
 		r.Query.Set("dryRun", metav1.DryRunAll)
 	}
 	err = b.kube.Do(ctx, r, nil)
-	if err == nil && !dryRun && slices.ContainsFunc(list, func(o state.QuarantineOrder) bool { return o.Lift }) {
-		_ = b.patchQuarantines(ctx, namespace, nil, false) // after an error, the next change removes the lift
+	if err == nil && !dryRun && len(lifted) > 0 {
+		_, _ = b.patchQuarantines(ctx, namespace, nil, false) // after an error, the next change removes the lift
 	}
-	return err
+	return lifted, err
 }
 
 // annotatedQuarantines returns the orders of a Namespace that apply now, and its resource version.

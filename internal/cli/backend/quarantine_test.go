@@ -98,3 +98,26 @@ func TestQuarantineNamesTheClientsThatItCutsOff(t *testing.T) {
 		t.Errorf("repeated: got the clients %q and error %v, want %q", again.Clients, err, got.Clients)
 	}
 }
+
+func TestLiftFindsTheOrderOfItsNamespace(t *testing.T) {
+	c := newCluster(t)
+
+	// The daemon sees the annotation disappear before the plugin asks it for the result.
+	var patches atomic.Int32
+	c.setFailure(func(r *http.Request) int {
+		if r.Method == http.MethodPatch && patches.Add(1) == 3 {
+			c.node.Kubernetes.CatchUp(r.Context())
+		}
+		return 0
+	})
+	db := []string{"shop/db"}
+	for i, step := range []struct {
+		lift bool
+		want []string
+	}{{false, nil}, {true, nil}, {true, db}} {
+		got, err := c.client.Quarantine(t.Context(), api.QuarantineRequest{Services: db, Lift: step.lift})
+		if err != nil || !slices.Equal(got.NotFound, step.want) {
+			t.Errorf("step %d: found nothing for %q, with the error %v; want %q", i, got.NotFound, err, step.want)
+		}
+	}
+}

@@ -62,6 +62,11 @@ func (t QuarantineTarget) Covers(w *identity.Workload) bool {
 	return t == WorkloadTarget(w) || t == serviceTarget(w)
 }
 
+// Includes reports whether an order is for the target, or for one of its workloads, which may have ended.
+func (t QuarantineTarget) Includes(o QuarantineOrder) bool {
+	return t == o.QuarantineTarget || t.Kind == api.QuarantineOfService && t.String() == o.Service
+}
+
 // QuarantineOrder is a user's order to set or lift a quarantine. Its JSON form is an entry of a Namespace's annotation.
 type QuarantineOrder struct {
 	QuarantineTarget

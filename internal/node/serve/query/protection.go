@@ -28,11 +28,18 @@ func endsOf(view *identity.View, p identity.Peer) (out []*identity.Workload) {
 
 // protectionOf surveys the protection of the nodes that run the given peers.
 func (q *Service) protectionOf(ctx context.Context, view *identity.View, peers []identity.Peer) *state.Table {
-	nodes := map[string]bool{}
+	var workloads []*identity.Workload
 	for _, p := range peers {
-		for _, w := range endsOf(view, p) {
-			nodes[state.NodeOf(view, w)] = true
-		}
+		workloads = append(workloads, endsOf(view, p)...)
+	}
+	return q.protectionOfWorkloads(ctx, view, workloads)
+}
+
+// protectionOfWorkloads is like protectionOf for workloads.
+func (q *Service) protectionOfWorkloads(ctx context.Context, view *identity.View, workloads []*identity.Workload) *state.Table {
+	nodes := map[string]bool{}
+	for _, w := range workloads {
+		nodes[state.NodeOf(view, w)] = true
 	}
 	table, _ := q.Protection.Nodes(ctx, func(node string) bool { return nodes[node] })
 	return table

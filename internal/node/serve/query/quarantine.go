@@ -30,6 +30,9 @@ func (q *Service) Quarantine(ctx context.Context, r api.QuarantineRequest) (out 
 	}
 	workloads := covered(view, orders)
 	out = q.previewQuarantine(view, orders, workloads)
+	if out.Lifted {
+		out.NotFound = q.needlessLifts(ctx, view, orders)
+	}
 	if r.DryRun {
 		return out, nil
 	}
@@ -211,6 +214,31 @@ func (q *Service) withIncludedLifts(lifts []state.QuarantineOrder, workloads []*
 		}
 	}
 	return out
+}
+
+// needlessLifts returns the names of the targets that have no quarantine. Every node has the orders, but only the node of a
+// workload knows its responses, so a target is omitted if that node does not answer.
+func (q *Service) needlessLifts(ctx context.Context, view *identity.View, lifts []state.QuarantineOrder) (names []string) {
+	s := q.Desired.Snapshot()
+	lifts = slices.DeleteFunc(slices.Clone(lifts), func(l state.QuarantineOrder) bool {
+		isCutOff := func(w *identity.Workload) bool { return l.Covers(w) && s.QuarantineOf(w) != nil }
+		return slices.ContainsFunc(s.Ordered.List(), l.Includes) || slices.ContainsFunc(view.In(l.Namespace), isCutOff)
+	})
+	if len(lifts) == 0 {
+		return nil
+	}
+
+	table := q.protectionOfWorkloads(ctx, view, covered(view, lifts))
+	mayBeCutOff := func(w *identity.Workload) bool {
+		report, rules := table.ReportOf(w)
+		return report.Missing != "" || rules.Quarantined()
+	}
+	for _, l := range lifts {
+		if !slices.ContainsFunc(covered(view, []state.QuarantineOrder{l}), mayBeCutOff) {
+			names = append(names, l.String())
+		}
+	}
+	return names
 }
 
 // previewQuarantine describes some orders, and the clients that lose their workloads. It asks no other node, because

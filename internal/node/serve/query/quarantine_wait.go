@@ -29,11 +29,8 @@ func (q *Service) awaitQuarantine(ctx context.Context, orders []state.Quarantine
 	requested := false
 	for pause := quarantinePoll; ; pause = min(2*pause, time.Second) {
 		view := q.Index.View()
-		workloads, nodes := covered(view, orders), map[string]bool{}
-		for _, w := range workloads {
-			nodes[state.NodeOf(view, w)] = true
-		}
-		table, _ := q.Protection.Nodes(ctx, func(node string) bool { return nodes[node] })
+		workloads := covered(view, orders)
+		table := q.protectionOfWorkloads(ctx, view, workloads)
 
 		// An alert shows the end of its quarantine in a request. A node of v0.8.0 would follow both that and the order.
 		showsEnd := cause != nil && !lift && !orders[0].Until.IsZero()
