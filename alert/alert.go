@@ -192,6 +192,8 @@ type Edge struct {
 	DeniedByRule bool `json:"deniedByRule,omitempty"` // a Deny rule matched its latest connection
 	NameMissed   bool `json:"nameMissed,omitempty"`   // the client may have looked up the address while no daemon read the DNS responses
 
+	AlsoQuarantined bool `json:"alsoQuarantined,omitempty"` // the client's policy denied its latest connection, and its server was in quarantine too
+
 	DisplayName string `json:"displayName,omitempty"` // of server, as in client
 
 	Clients Addresses `json:"clients,omitempty"` // the first outside clients

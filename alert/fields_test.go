@@ -64,6 +64,7 @@ var edgeFields = map[string]fieldClass{
 	"Until":           {fieldMerged, fieldHidden},
 	"Change":          {fieldMerged, fieldHidden},
 	"Quarantined":     {fieldMerged, fieldShown},
+	"AlsoQuarantined": {fieldMerged, fieldShown},
 	"DeniedByRule":    {fieldMerged, fieldShown},
 	"NameMissed":      {fieldMerged, fieldShown},
 	"DisplayName":     {fieldKept, fieldShown},

@@ -115,6 +115,7 @@ func (e *Edge) merge(o Edge) {
 	e.FirstLetThrough, e.LastLetThrough = e.events().with(o.events()).letThrough()
 	if o.Last.After(e.Last) {
 		e.Quarantined = o.Quarantined
+		e.AlsoQuarantined = o.AlsoQuarantined
 		e.DeniedByRule = o.DeniedByRule
 		e.NameMissed = o.NameMissed
 	}

@@ -1,6 +1,7 @@
 package alert
 
 import (
+	"fmt"
 	"slices"
 
 	"github.com/bulkhead-firewall/bulkhead/internal/text/advice"
@@ -11,6 +12,18 @@ import (
 // after the quarantine has ended, because the alert stays.
 func quarantineAdvice() string {
 	return "a quarantine blocked this, regardless of policy; to see whether it still applies: " + command.Quarantines().String()
+}
+
+// metQuarantine reports whether a quarantine applied to the latest connection, whichever rule denied it first.
+func (e Edge) metQuarantine() bool { return e.Quarantined || e.AlsoQuarantined }
+
+// quarantineShare returns the end of a summary of several edges, if a quarantine applied to some of them.
+func quarantineShare(edges []Edge) string {
+	n := len(edges) - len(slices.DeleteFunc(slices.Clone(edges), Edge.metQuarantine))
+	if n == 0 {
+		return ""
+	}
+	return fmt.Sprintf("; a quarantine applied to %d of them", n)
 }
 
 // decidable returns the current edges that a user can allow or deny.

@@ -142,6 +142,10 @@ func (a *Alert) explainDenial(c *Case, k flow.Key) {
 		a.Advice = quarantineAdvice()
 		return
 	}
+	if c.ServerQuarantined { // the client's own denial outlasts the quarantine, so it still needs a decision
+		a.edge.AlsoQuarantined = true
+		a.Reason += "; " + a.Server.name() + " is also in quarantine"
+	}
 
 	// A Deny rule at the other end also defeats the command that allows the call.
 	for _, end := range []policy.SideDecision{side, c.Decision.Egress, c.Decision.Ingress} {

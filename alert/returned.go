@@ -72,7 +72,7 @@ func (e *Edge) reconsider(a *Alert, passes func(*Alert, Edge) bool) bool {
 // from the client's other denials. An edge remains part of its outage even after later changes,
 // but no change explains a call that a quarantine blocks.
 func (f *Folder) causeLocked(a *Alert) (cause string) {
-	if a.Kind != DeniedBy || a.Verdict != policy.Deny || a.edge.Quarantined {
+	if a.Kind != DeniedBy || a.Verdict != policy.Deny || a.edge.metQuarantine() {
 		return ""
 	}
 	e := edgeOf(a)

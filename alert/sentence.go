@@ -78,6 +78,9 @@ func summaryReason(a *Alert) string {
 	since := a.First.Local().Format("15:04 MST")
 	client := strings.TrimSpace(a.Client.service() + " " + a.Details.Version)
 	outcome := summaryOutcome(a, edges)
+	if !a.OnlyQuarantined() {
+		outcome += quarantineShare(edges)
+	}
 	switch {
 	case a.Kind == NewDestination:
 		return fmt.Sprintf("%s, which rarely calls a new external host, has called %d since %s: %s; a broad rule allows them",

@@ -148,6 +148,8 @@ func noteOf(al *alert.Alert, e alert.Edge) string {
 		return "blocked by a quarantine"
 	case e.DeniedByRule:
 		return "a Deny rule matches it, so no command below allows it"
+	case e.AlsoQuarantined:
+		return "its server was also in quarantine"
 	case e.OnlyProgram():
 		return "this call is allowed, but its program was not in the image"
 	case e.NameMissed:

@@ -1,6 +1,7 @@
 package alerting_test
 
 import (
+	"cmp"
 	"net/netip"
 	"slices"
 	"strings"
@@ -23,6 +24,8 @@ type incident struct {
 	*node.Node
 	t   *testing.T
 	now time.Time
+
+	server string // the address that it calls instead
 }
 
 func newIncident(t *testing.T) *incident {
@@ -50,7 +53,7 @@ func (x *incident) call(verdict policy.Verdict, first, n uint16) []alert.Alert {
 	x.now = x.now.Add(time.Second)
 	for port := first; port < first+n; port++ {
 		r := flow.Record{Time: x.now, Workload: "web-1", Event: flow.NewConnection, Direction: policy.Egress, Verdict: verdict, Count: 1,
-			Client: netip.MustParseAddr("10.88.0.2"), Server: netip.MustParseAddr("198.51.100.7"), Protocol: identity.TCP, Port: port}
+			Client: netip.MustParseAddr("10.88.0.2"), Server: netip.MustParseAddr(cmp.Or(x.server, "198.51.100.7")), Protocol: identity.TCP, Port: port}
 		if verdict == policy.Deny {
 			r.Event = flow.Denied
 		}
@@ -207,6 +210,32 @@ func TestQuarantinedCallBlamesNoChange(t *testing.T) {
 		blames := a.Details.Cause != "" || a.Details.Edges[0].Until != "" || strings.Contains(a.Advice, "undo")
 		if blames || !a.Details.Acked.IsZero() || !strings.Contains(a.Title, "quarantine") || !strings.Contains(a.Reason, "quarantine") {
 			t.Errorf("denied before: %t: got %+v with %+v, want an open alert that names only the quarantine", deniedBefore, a, a.Details)
+		}
+	}
+}
+
+// The client's own policy denies the call first, so it needs a decision, but no undo would let it pass.
+func TestDeniedCallToQuarantinedServerBlamesNoChange(t *testing.T) {
+	for _, deniedBefore := range []bool{false, true} {
+		x := newIncident(t)
+		x.server = "10.88.0.3"
+		x.call(policy.Allow, 443, 1)
+		x.isolate()
+		if deniedBefore {
+			x.mark(api.AlertMark{ID: x.call(policy.Deny, 443, 1)[0].ID, Ack: true})
+		}
+		x.quarantine(api.QuarantineRequest{Services: []string{"shop/cart"}})
+
+		for _, ports := range []uint16{1, 2} {
+			open := slices.DeleteFunc(x.call(policy.Deny, 443, ports), func(a alert.Alert) bool { return !a.Details.Acked.IsZero() })
+			if len(open) != 1 {
+				t.Fatalf("denied before: %t: got the open alerts %+v, want one", deniedBefore, open)
+			}
+			a := open[0]
+			blames := a.Details.Cause != "" || a.Details.Edges[0].Until != "" || strings.Contains(a.Advice, "undo")
+			if blames || !strings.Contains(a.Reason, "quarantine") || !a.Details.Edges[0].AlsoQuarantined || !strings.Contains(a.Advice, "allow") {
+				t.Errorf("denied before: %t: got %+v with %+v, want it to name the quarantine and no change", deniedBefore, a, a.Details)
+			}
 		}
 	}
 }
