@@ -92,6 +92,60 @@ func (d difference) omitsAcknowledged() bool {
 	return slices.Contains(d.acknowledged, call{fmt.Sprint(denial["client"]), fmt.Sprint(denial["server"]), port})
 }
 
+// A listedAlert is the part of an alert that relates its calls to a change or to a quarantine.
+type listedAlert struct {
+	Client  struct{ Service string }
+	Details struct {
+		Cause string
+		Edges []listedEdge
+	}
+}
+
+type listedEdge struct {
+	Server, Protocol             string
+	Port                         int
+	Quarantined, AlsoQuarantined bool
+}
+
+// lostCauses returns the cause and the client of each outage of the previous release that has a call which this release
+// lists with a quarantine, and without a cause.
+func (d difference) lostCauses() (causes, clients []string) {
+	var previous, current []listedAlert
+	_ = json.Unmarshal([]byte(d.previous.stdout), &previous) // other output has no alerts
+	_ = json.Unmarshal([]byte(d.current.stdout), &current)
+	for _, was := range previous {
+		hasMoved := func(e listedEdge) bool {
+			isSame := func(o listedEdge) bool { return o.Server == e.Server && o.Protocol == e.Protocol && o.Port == e.Port }
+			return (e.Quarantined || e.AlsoQuarantined) && slices.ContainsFunc(was.Details.Edges, isSame)
+		}
+		hasItsCall := func(a listedAlert) bool {
+			return a.Client == was.Client && a.Details.Cause == "" && slices.ContainsFunc(a.Details.Edges, hasMoved)
+		}
+		if was.Details.Cause != "" && slices.ContainsFunc(current, hasItsCall) {
+			causes, clients = append(causes, was.Details.Cause), append(clients, was.Client.Service)
+		}
+	}
+	return causes, clients
+}
+
+// followsFromLostCause reports whether a difference is due to one of [difference.lostCauses]. Without a cause, the call has
+// the ID of its client's other alerts, so "alerts show" prints those too.
+func (d difference) followsFromLostCause() bool {
+	causes, clients := d.lostCauses()
+	want, _ := d.texts()
+	switch d.subject {
+	case "[].details.cause", "[].details.edges[].change", "[].details.edges[].until":
+		return d.got == nil && slices.ContainsFunc(causes, func(cause string) bool { return strings.HasPrefix(want, cause) })
+	case "[].details.edges[]":
+		edge := d.added("[].details.edges")
+		return len(causes) > 0 && (edge["quarantined"] == true || edge["alsoQuarantined"] == true)
+	case "[]":
+		client, _ := d.added("")["client"].(object)
+		return d.in("alerts show") && slices.Contains(clients, fmt.Sprint(client["service"]))
+	}
+	return false
+}
+
 // raisesMode reports whether a service has a stricter mode than with the previous release.
 func (d difference) raisesMode() bool {
 	order := []string{"learn", "alert", "enforce"}

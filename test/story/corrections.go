@@ -306,6 +306,7 @@ var corrections = []*correction{
 		since: "v0.9.0", commands: "`alerts`",
 		result: "After a scan is acknowledged, any other call or scan of its client opens an alert with a new ID. " +
 			"A call that a quarantine blocks has no `cause`, and no advice to undo a change.",
+		explains: func(d difference) bool { return d.in("alerts", "alerts show") && d.followsFromLostCause() },
 	},
 	{
 		since: "v0.9.0", commands: "`protect`, `review`",

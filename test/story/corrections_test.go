@@ -84,3 +84,24 @@ func TestCorrectionsExplainNoPlantedFault(t *testing.T) {
 		}
 	}
 }
+
+func TestCorrectionOfCausesNeedsAQuarantine(t *testing.T) {
+	const call = `"server":"shop/db","protocol":"TCP","port":80`
+	shown := func(client, details string) []outcome {
+		return []outcome{inKubernetes("alerts show abc123", 0, `[{"client":{"service":"`+client+`"},"details":{`+details+`}}]`, "enforce")}
+	}
+	outage := shown("shop/web", `"cause":"change 3 on n1","edges":[{`+call+`,"until":"change 3 on n1 (to undo: bulkhead undo 3)"}]`)
+
+	for edges, isListed := range map[string]bool{
+		`{` + call + `,"quarantined":true}`:                                true,
+		`{` + call + `,"alsoQuarantined":true}`:                            true,
+		`{` + call + `}`:                                                   false,
+		`{` + call + `},{"server":"shop/api","quarantined":true}`:          false,
+		`{` + call + `,"quarantined":true},{"server":"shop/api","port":1}`: false,
+	} {
+		got := compare(outage, shown("shop/web", `"edges":[`+edges+`]`), corrections).unlisted
+		if (len(got) == 0) != isListed {
+			t.Errorf("%s: got the unlisted differences %v, want none: %t", edges, got, isListed)
+		}
+	}
+}
