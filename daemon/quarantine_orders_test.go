@@ -90,6 +90,32 @@ func TestQuarantineOnOtherNodes(t *testing.T) {
 	l.nodes[0].must(web.reaches(cart.v4, 8080))
 }
 
+// TestPeerRefusesWithoutDaemon covers a workload whose own rules lack its quarantine. A peer with open ingress refuses it,
+// also while its own daemon is down, and follows a lift that it has missed when that returns.
+func TestPeerRefusesWithoutDaemon(t *testing.T) {
+	t.Parallel()
+	l := newClusterLab(t, 2)
+	l.lines = "defaultMode: enforce\n"
+	a, b := l.start(0), l.start(1)
+	web, cart := l.nodes[0].routed("web-1"), l.nodes[1].routed("cart-1")
+	a.add(web)
+	b.add(cart)
+	cart.serve(8080)
+	b.knows("web-1")
+	l.nodes[0].must(web.reaches(cart.v4, 8080))
+
+	a.kill()
+	_, err := b.client.Quarantine(ctx, api.QuarantineRequest{Services: []string{"shop/web"}})
+	l.nodes[1].must(err)
+	l.nodes[0].must(web.isDenied(cart.v4, 8080))
+	b.kill()
+	l.nodes[0].must(web.isDenied(cart.v4, 8080))
+
+	l.start(0).quarantine(t, api.QuarantineRequest{Services: []string{"shop/web"}, Lift: true})
+	l.start(1)
+	eventually(t, "the peer follows the lift", func() error { return web.reaches(cart.v4, 8080) })
+}
+
 // TestQuarantineEnds verifies what ends each kind of quarantine, and what does not.
 func TestQuarantineEnds(t *testing.T) {
 	t.Parallel()
