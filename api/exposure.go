@@ -61,6 +61,9 @@ type ServiceExposure struct {
 	Permissions []Permission `json:"permissions,omitempty"` // with Details
 }
 
+// HasOpenDirection reports whether no policy isolates the ingress of the service, or none its egress.
+func (s ServiceExposure) HasOpenDirection() bool { return !s.Ingress.Isolated || !s.Egress.Isolated }
+
 // LookupExposure describes restricted DNS lookups. A call to another name fails even if a rule allows its address.
 type LookupExposure struct {
 	Names []string `json:"names"` // the outside names and patterns that may be looked up

@@ -118,8 +118,7 @@ func (a *app) protectSteps(list []api.ServiceExposure, isNamed bool) (steps []ne
 		add(stepCloseNode, protect.Flag("--close-node"))
 	}
 	// Closing would also restrict an open direction, so protect refuses it if that has calls.
-	hasOpenDirection := func(s api.ServiceExposure) bool { return !s.Ingress.Isolated || !s.Egress.Isolated }
-	if !isNamed && len(list) > 0 && !slices.ContainsFunc(list, hasOpenDirection) {
+	if !isNamed && len(list) > 0 && !slices.ContainsFunc(list, api.ServiceExposure.HasOpenDirection) {
 		add(stepClose, protect.Flag("--close"))
 	}
 	return steps
