@@ -8,6 +8,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/directory"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/count"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -201,9 +202,9 @@ func violation(side policy.SideDecision) (text, name string) {
 // peer has denied in a direction.
 func quarantineViolation(k flow.Key, denied policy.Direction) (text, name string) {
 	if denied == policy.Ingress {
-		return "rule quarantine egress[0]", "quarantine"
+		return "rule " + directory.QuarantinePolicy + " egress[0]", directory.QuarantinePolicy
 	}
-	name = path.Join(k.Server.Service.Namespace, "quarantine")
+	name = path.Join(k.Server.Service.Namespace, directory.QuarantinePolicy)
 	return formatPolicies([]string{name}), name
 }
 

@@ -13,6 +13,9 @@ import (
 // Host is the name of the peer "node" on a host that runs only containers.
 const Host = "host"
 
+// QuarantinePolicy is the name of the policies that confine a quarantined workload.
+const QuarantinePolicy = "quarantine"
+
 // Words supplies the names and terms of a platform to the code that composes a sentence or a command. Fields that
 // identify something keep their stored names. The zero value has the stored names and the terms of Kubernetes.
 type Words struct {

@@ -7,6 +7,7 @@ import (
 	networkingv1 "k8s.io/api/networking/v1"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/directory"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -20,7 +21,7 @@ type Quarantines map[string]*policy.Set
 // QuarantineSet returns the set of a quarantine. why appears in alerts and explanations.
 func QuarantineSet(namespace, why string) (*policy.Set, error) {
 	// Only a Deny ends the built-in rule for DNS, and only the admin tier governs a workload's calls to its own Service.
-	noEgress := policy.Policy{Kind: policy.KindClusterNetworkPolicy, Name: "quarantine", Spec: policy.Spec{
+	noEgress := policy.Policy{Kind: policy.KindClusterNetworkPolicy, Name: directory.QuarantinePolicy, Spec: policy.Spec{
 		Reason: why,
 		Tier:   policy.AdminTier,
 		Egress: []policy.Rule{{Action: policy.ActionDeny}},
@@ -40,7 +41,7 @@ func UnidentifiedSet(namespace, why string) (*policy.Set, error) {
 
 // isolating returns a policy that isolates both directions, and admits the node.
 func isolating(namespace, why string) policy.Policy {
-	return policy.Policy{Kind: policy.KindPolicy, Namespace: namespace, Name: "quarantine", Spec: policy.Spec{
+	return policy.Policy{Kind: policy.KindPolicy, Namespace: namespace, Name: directory.QuarantinePolicy, Spec: policy.Spec{
 		Reason:      why,
 		PolicyTypes: []networkingv1.PolicyType{networkingv1.PolicyTypeIngress, networkingv1.PolicyTypeEgress},
 		Ingress:     []policy.Rule{{Peers: []policy.Peer{{Network: policy.NetworkNode}}}},

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"hash/fnv"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
@@ -137,6 +138,11 @@ func (t QuarantineTarget) Shown(view *identity.View) string {
 		return directory.WorkloadName(w)
 	}
 	return t.String()
+}
+
+// Sentence returns a [QuarantineOrder.Reason] with the name of the target as its subject.
+func (t QuarantineTarget) Sentence(view *identity.View, reason string) string {
+	return t.Shown(view) + strings.TrimPrefix(reason, "it")
 }
 
 // Row returns the order for the API, without its workloads.

@@ -100,10 +100,9 @@ func (q *Service) orderLines(service identity.Service) (out []string) {
 			continue
 		}
 
-		name := o.Shown(s.View)
-		line := name + strings.TrimPrefix(o.Reason(), "it")
+		line := o.Sentence(s.View, o.Reason())
 		if o.Alert == "" {
-			line += "; " + command.Release(name).String() + " ends that"
+			line += "; " + command.Release(o.Shown(s.View)).String() + " ends that"
 		}
 		out = append(out, line)
 		for _, w := range workloads {
@@ -118,7 +117,7 @@ func (q *Service) responseLines(service identity.Service) (out []string) {
 	s := q.Desired.Snapshot()
 	for id, set := range s.Quarantines {
 		if w := s.View.Workload(id); w != nil && (service == identity.Service{} || w.Service == service) {
-			out = append(out, state.WorkloadTarget(w).Shown(s.View)+strings.TrimPrefix(state.QuarantineReason(set), "it"))
+			out = append(out, state.WorkloadTarget(w).Sentence(s.View, state.QuarantineReason(set)))
 			out = append(out, q.faultLines(s.View, w)...)
 		}
 	}
