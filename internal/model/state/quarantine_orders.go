@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"hash/fnv"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
@@ -60,6 +61,11 @@ func (t QuarantineTarget) String() string { return t.Namespace + "/" + t.Name }
 // Covers reports whether a workload is the target, or belongs to it.
 func (t QuarantineTarget) Covers(w *identity.Workload) bool {
 	return t == WorkloadTarget(w) || t == serviceTarget(w)
+}
+
+// Includes reports whether an order is for the target, or for one of its workloads, which may have ended.
+func (t QuarantineTarget) Includes(o QuarantineOrder) bool {
+	return t == o.QuarantineTarget || t.Kind == api.QuarantineOfService && t.String() == o.Service
 }
 
 // QuarantineOrder is a user's order to set or lift a quarantine. Its JSON form is an entry of a Namespace's annotation.
@@ -132,6 +138,11 @@ func (t QuarantineTarget) Shown(view *identity.View) string {
 		return directory.WorkloadName(w)
 	}
 	return t.String()
+}
+
+// Sentence returns a [QuarantineOrder.Reason] with the name of the target as its subject.
+func (t QuarantineTarget) Sentence(view *identity.View, reason string) string {
+	return t.Shown(view) + strings.TrimPrefix(reason, "it")
 }
 
 // Row returns the order for the API, without its workloads.
