@@ -121,5 +121,5 @@ func (r *Run) noteFutureServices() bool {
 
 func (r *Run) hasOpenDirection(s *Service) bool {
 	x := r.exposures[s.Name]
-	return s.Stage == Enforced && (x == nil || !x.Ingress.Isolated || !x.Egress.Isolated)
+	return s.Stage == Enforced && (x == nil || x.HasOpenDirection())
 }
