@@ -4,6 +4,8 @@ import (
 	"context"
 	"net/http"
 	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/text/advice"
 )
 
 // PathPatch turns an intent into edits of policies. POST takes a [PatchRequest] and returns a [Patch]. It changes
@@ -76,6 +78,9 @@ type Patch struct {
 	Notes     []string `json:"notes,omitempty"`
 	Pending   []string `json:"pending,omitempty"`  // those of Notes that say why a recorded decision does not decide its call yet
 	Commands  []string `json:"commands,omitempty"` // that the obstacles and notes suggest
+
+	// Advice states the purposes of those Commands that have no placeholder. Daemons up to v0.8.0 omit it.
+	Advice []advice.Advice `json:"advice,omitempty"`
 
 	Services []string     `json:"services,omitempty"` // at the ends of the calls
 	Calls    []Connection `json:"calls,omitempty"`    // that the edits are for, with the first port of a range

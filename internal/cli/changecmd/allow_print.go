@@ -11,7 +11,7 @@ import (
 
 // Decided is the result of "allow" and "deny".
 type Decided struct {
-	api.Patch
+	api.Patch                     // its advice also has the commands of Delete and Undo
 	Breaks       []api.PreviewRow `json:"breaks,omitempty"`       // the observed calls that "deny" stops
 	Denies       []api.PreviewRow `json:"denies,omitempty"`       // those that a mode still lets pass
 	Result       *api.ApplyResult `json:"result,omitempty"`       // nil unless something was applied
@@ -20,14 +20,14 @@ type Decided struct {
 	Delete       string           `json:"delete,omitempty"`       // the command that deletes the policies which have left those files
 	Undo         string           `json:"undo,omitempty"`
 
-	DryRun   bool            `json:"dryRun,omitempty"`
-	Prompted bool            `json:"prompted,omitempty"` // the command has asked, so it has shown the effect as a proposal
-	Active   bool            `json:"active,omitempty"`   // the edits are applied, and the nodes have confirmed them
-	Done     bool            `json:"done"`               // the command has achieved all that was asked
-	Summary  string          `json:"summary,omitempty"`  // what the effect does not say about the result
-	Advice   []advice.Advice `json:"advice,omitempty"`
+	DryRun   bool   `json:"dryRun,omitempty"`
+	Prompted bool   `json:"prompted,omitempty"` // the command has asked, so it has shown the effect as a proposal
+	Active   bool   `json:"active,omitempty"`   // the edits are applied, and the nodes have confirmed them
+	Done     bool   `json:"done"`               // the command has achieved all that was asked
+	Summary  string `json:"summary,omitempty"`  // what the effect does not say about the result
 
-	accepted bool // the daemon has recorded an acceptance beside the files of --out
+	afterwards []advice.Advice // for Delete or Undo, which follows that of the patch
+	accepted   bool            // the daemon has recorded an acceptance beside the files of --out
 }
 
 // PrintPatch prints the effect of "allow" or "deny".

@@ -15,6 +15,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/change"
 	"github.com/bulkhead-firewall/bulkhead/internal/policytools/folder"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/advice"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/program"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
@@ -75,7 +76,10 @@ func (a *app) decide(cmd *cobra.Command, d *decision) error {
 	}
 	o.Done = err == nil && len(o.Pending) == 0 && !d.DryRun
 	o.Summary = a.summary(o, d, err == nil)
-	o.Advice = slices.Concat(a.adviceOf(o.Commands), o.Advice)
+	for i := range o.Advice {
+		o.Advice[i].Command = a.Platform().Invoked(o.Advice[i].Command)
+	}
+	o.Advice = slices.Concat(o.Advice, o.afterwards)
 	o.Commands = cli.Names(o.Commands, a.Platform().Invoked)
 	return cmp.Or(cli.Render(a.Env, o, PrintDecided), err, cli.ExitIf(len(o.Pending) > 0, cli.ExitNotYet))
 }
@@ -104,7 +108,7 @@ func (a *app) writePatch(ctx context.Context, d *decision, o *Decided) (err erro
 	}
 	o.RemovedFiles = removedFiles(o.Written)
 	o.Delete = a.Deletion(ctx, o.Edits)
-	o.Advice = deletionAdvice(o.Delete)
+	o.afterwards = deletionAdvice(o.Delete)
 	if err := a.FinishFolder(d.out); err != nil || len(o.Edges) == 0 {
 		return err
 	}
@@ -170,7 +174,7 @@ func (a *app) applyPatch(ctx context.Context, d *decision, o *Decided) error {
 	if err := ApplyRebased(&o.Patch, apply, func() (api.Patch, error) { return a.Patch(ctx, d.intent) }); err != nil {
 		return err
 	}
-	o.Advice = a.UndoAdvice(result)
+	o.afterwards = a.UndoAdvice(result)
 	result.Undo = a.Platform().Invoked(result.Undo)
 	o.Result = &result
 	o.Undo = result.Undo
@@ -235,6 +239,7 @@ func (a *app) verify(ctx context.Context, d *decision, o *Decided) error {
 		return cli.Refused("the change is stored, but the active policies do not have its effect; see: bulkhead status")
 	}
 	o.Obstacles, o.Commands = rest.Obstacles, command.Merge(o.Commands, rest.Commands...)
+	o.Advice = advice.Merge(o.Advice, rest.Advice...)
 	return nil
 }
 

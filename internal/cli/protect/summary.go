@@ -72,7 +72,7 @@ func (r *run) addNotes(s *Summary) {
 	for _, w := range r.Report.Waits {
 		s.Waits = append(s.Waits, r.invoked(r.Report.Sentence(w.Reason)))
 	}
-	s.Advice = r.invokedAdvice(quotedAdvice(r.Report.Quoted, r.env.Qualified)...)
+	s.Advice = r.invokedAdvice(r.Report.Quoted...)
 }
 
 // nextSentence names the command to run next. Once no step remains, that is not the one in the report, where scripts take

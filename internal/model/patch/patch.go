@@ -55,13 +55,16 @@ type Source struct {
 // Builder collects the intents of one request.
 type Builder struct {
 	Writer *permit.Writer
-	Patch  api.Patch // without edits and effect until Finish
+	Patch  api.Patch // without edits, effect and commands until Finish
 
 	source  Source
 	request *api.PatchRequest
 	decided []permit.Call
 	covered []permit.Call         // see Cover
 	active  func() *permit.Writer // evaluates the active policies, which those of a folder replace in Writer
+
+	commands []command.Command // that the obstacles and notes suggest
+	withheld []string          // see Withhold
 
 	resolved map[resolutionKey][]resolve.Resolution // the results of source.Resolutions
 }
@@ -300,13 +303,13 @@ func (b *Builder) Covered() []api.Connection { return decidedEdges(b.source.Edge
 // Obstaclef records why a part of the intent cannot be achieved.
 func (b *Builder) Obstaclef(format string, args ...any) {
 	addOnce(&b.Patch.Obstacles, fmt.Sprintf(format, args...))
-	b.Patch.Commands = command.Collect(b.Patch.Commands, args...)
+	b.commands = append(b.commands, command.Suggested(args...)...)
 }
 
 // Notef records a fact that the effect does not show.
 func (b *Builder) Notef(format string, args ...any) {
 	addOnce(&b.Patch.Notes, fmt.Sprintf(format, args...))
-	b.Patch.Commands = command.Collect(b.Patch.Commands, args...)
+	b.commands = append(b.commands, command.Suggested(args...)...)
 }
 
 func addOnce(list *[]string, text string) {
@@ -326,7 +329,7 @@ func (b *Builder) Finish() (api.Patch, error) {
 	out.Edits = append(Texts(edits), out.Edits...)
 	out.Notes = append(out.Notes, b.Writer.Notes()...)
 	out.Pending = ordered.Union(out.Pending, b.Writer.Pending())
-	out.Commands = command.Merge(out.Commands, b.Writer.Commands()...)
+	out.Commands, out.Advice = b.suggestions()
 	out.Services = ordered.Union(out.Services)
 	listed := map[api.Connection]bool{}
 	for _, c := range b.decided {

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/advice"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 )
 
@@ -15,7 +16,7 @@ type Plan struct {
 	Notes     []string       `json:"notes,omitempty"`
 	Commands  []string       `json:"commands,omitempty"` // that the waits and notes suggest
 
-	Quoted []string `json:"-"` // those of Commands that the daemon has suggested
+	Quoted []advice.Advice `json:"-"` // for those of Commands that the daemon has suggested
 
 	messages map[string]message // by the text of a note or a wait
 }
@@ -36,13 +37,13 @@ func (p *Plan) Add(other Plan) {
 		p.keep(m)
 	}
 	p.Commands = command.Merge(p.Commands, other.Commands...)
-	p.Quoted = command.Merge(p.Quoted, other.Quoted...)
+	p.Quoted = advice.Merge(p.Quoted, other.Quoted...)
 }
 
 // quoteCommands adds the commands that the messages of a patch suggest.
 func (p *Plan) quoteCommands(patch *api.Patch) {
 	p.Commands = command.Merge(p.Commands, patch.Commands...)
-	p.Quoted = command.Merge(p.Quoted, patch.Commands...)
+	p.Quoted = advice.Merge(p.Quoted, patch.Advice...)
 }
 
 // Notef adds a fact that needs no action.

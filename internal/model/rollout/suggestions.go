@@ -1,7 +1,6 @@
 package rollout
 
 import (
-	"cmp"
 	"slices"
 	"strings"
 
@@ -77,10 +76,7 @@ func Inspect(line string) Suggestion { return literal(advice.Inspect, line).unli
 // deciding returns the suggestion of a command that allows or denies a call.
 func (f *Facts) deciding(purpose advice.Purpose, c command.Command, call command.Call) Suggestion {
 	s := f.Suggest(purpose, c)
-	s.Calls = []advice.Call{{Client: call.Client, Server: call.Server, Protocol: cmp.Or(call.Protocol, "TCP"), Port: call.Port}}
-	if call.EndPort > call.Port {
-		s.Calls[0].EndPort = call.EndPort
-	}
+	s.Calls = []advice.Call{call.Subject()}
 	return s
 }
 

@@ -6,6 +6,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/effect"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/policytext"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -18,8 +19,8 @@ type draft struct {
 	edits    []*version // in the order of their first edit
 	result   func() *policy.Set
 	notes    []string
-	pending  []string // see [Writer.Pending]
-	commands []string // that the notes suggest
+	pending  []string          // see [Writer.Pending]
+	commands []command.Command // that the notes suggest
 }
 
 // version is an edited policy.

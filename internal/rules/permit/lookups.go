@@ -156,7 +156,7 @@ func (w *Writer) DenyLookup(client *identity.Workload, pattern string) error {
 		for _, rules := range w.lookupsOf(client) {
 			if len(rules.Policies) == 0 {
 				return command.Errorf("no policy restricts lookups, and a list has only the allowed names; to write one: %s",
-					command.Protect(w.nameOf(client)).Flag("--lookups"))
+					command.RestrictLookups(w.nameOf(client)))
 			}
 			if err := deniesLookup(rules, pattern); err != nil {
 				if rules.Names[pattern] != "" {

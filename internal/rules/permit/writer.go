@@ -103,12 +103,12 @@ func (w *Writer) Result() *policy.Set { return w.result() }
 func (w *Writer) Notes() []string { return w.notes }
 
 // Commands returns the commands that the notes suggest.
-func (w *Writer) Commands() []string { return w.commands }
+func (w *Writer) Commands() []command.Command { return w.commands }
 
 func (w *Writer) notef(format string, args ...any) {
 	if text := fmt.Sprintf(format, args...); !slices.Contains(w.notes, text) {
 		w.notes = append(slices.Clip(w.notes), text)
-		w.commands = command.Collect(w.commands, args...)
+		w.commands = slices.Concat(w.commands, command.Suggested(args...))
 	}
 }
 

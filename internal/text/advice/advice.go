@@ -2,6 +2,8 @@
 // a test can check its effect. A result lists them in the field "advice", with the narrowest remedy first.
 package advice
 
+import "slices"
+
 // Advice is a command that does what its purpose states, and nothing else.
 type Advice struct {
 	Command string  `json:"command"` // one line for a shell, without placeholders
@@ -14,6 +16,16 @@ type Advice struct {
 
 	// MayBlock has further calls that a denial stops as long as they lead to the same address as when they were last seen.
 	MayBlock []Call `json:"mayBlock,omitempty"`
+}
+
+// Merge appends the advice whose command a list lacks. It does not modify the list's array, which copies may share.
+func Merge(list []Advice, more ...Advice) []Advice {
+	for _, a := range more {
+		if !slices.ContainsFunc(list, func(other Advice) bool { return other.Command == a.Command }) {
+			list = append(slices.Clip(list), a)
+		}
+	}
+	return list
 }
 
 // Purpose is the effect that a suggested command has on calls.

@@ -15,6 +15,7 @@ type Command struct {
 	kind  Kind
 	args  []string
 	flags []string // names and values
+	call  *Call    // that args name, if the command allows or denies one
 }
 
 func of(kind Kind, args ...string) Command { return Command{kind: kind, args: slices.Clone(args)} }

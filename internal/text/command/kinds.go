@@ -2,6 +2,7 @@ package command
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
 	"time"
 )
@@ -81,10 +82,10 @@ const lookup = "lookup"
 func Lookup(client, name string) Call { return Call{Client: client, Server: name, Protocol: lookup} }
 
 // Allow allows a call at both ends.
-func Allow(c Call) Command { return of(kindAllow, c.args()...) }
+func Allow(c Call) Command { return Command{kind: kindAllow, args: c.args(), call: &c} }
 
 // Deny removes the permission for a call, and refuses it in the review.
-func Deny(c Call) Command { return of(kindDeny, c.args()...) }
+func Deny(c Call) Command { return Command{kind: kindDeny, args: c.args(), call: &c} }
 
 // AllowAlert allows the named subjects of an alert, or all of them.
 func AllowAlert(id string, subjects ...string) Command {
@@ -120,9 +121,17 @@ func Protect(services ...string) Command { return of(kindProtect, services...) }
 // CloseNode takes the next step toward allowNode: false for a service.
 func CloseNode(service string) Command { return Protect(service).Flag("--close-node") }
 
+const lookupsFlag = "--lookups"
+
+// RestrictLookups takes the next step toward restricted lookups for a service.
+func RestrictLookups(service string) Command { return Protect(service).Flag(lookupsFlag) }
+
+// RestrictsLookups reports whether the command is that of [RestrictLookups] or [ListLookups].
+func (c Command) RestrictsLookups() bool { return slices.Contains(c.flags, lookupsFlag) }
+
 // ListLookups takes the next step toward restricted lookups for a service, with an answer to the question about its list.
 func ListLookups(service, choice string) Command {
-	return Protect(service).Flag("--lookups").Option("--answer", "lookups:"+service+"="+choice)
+	return RestrictLookups(service).Option("--answer", "lookups:"+service+"="+choice)
 }
 
 // Trial starts a trial of services.

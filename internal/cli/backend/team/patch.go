@@ -63,16 +63,13 @@ func (g *Graphs) Patch(ctx context.Context, r api.PatchRequest) (api.Patch, erro
 		b.Notef("your role cannot check that %s exists; the rule applies to that exact service name and port", name)
 	}
 	n.checkOthers(b, r.Deny)
+	if b.Withhold(command.Command.RestrictsLookups) {
+		b.Obstaclef("only a cluster administrator can run protect --lookups, because it needs the daemons")
+	}
 	p, err := b.Finish()
 	p.Effect.Overridable = decidesUnrecorded(b) || len(r.Revisions)+len(r.Reworks) > 0 && len(p.Effect.Changes) > 0
 	p.Subjects = subjects
 	p.Edges = nil // only the daemons record decisions
-
-	needsDaemons := func(line string) bool { return slices.Contains(strings.Fields(line), "--lookups") }
-	if slices.ContainsFunc(p.Commands, needsDaemons) {
-		p.Commands = slices.DeleteFunc(p.Commands, needsDaemons)
-		p.Obstacles = append(p.Obstacles, "only a cluster administrator can run protect --lookups, because it needs the daemons")
-	}
 	return p, err
 }
 

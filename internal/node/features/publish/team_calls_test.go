@@ -217,3 +217,21 @@ func testTeamAdmitsAgent(t *testing.T, runs bool) {
 		t.Errorf("got %v and\n%s\nwant rules for the API server and for its agent", err, got.YAML)
 	}
 }
+
+func TestTeamIsNotAdvisedToRestrictLookups(t *testing.T) {
+	c := newCluster(t)
+	c.runShop()
+	c.applyPolicies(shopPolicy("closed", "{podSelector: {}, policyTypes: [Egress]}"))
+	c.publish()
+	lookup := api.Connection{Client: "shop/web", Server: "ads.example", Protocol: api.ProtocolLookup}
+	r := api.PatchRequest{Deny: true, Calls: []api.Call{{Connection: lookup}}}
+
+	p, err := c.Query.Patch(t.Context(), r)
+	if len(p.Advice) != 1 || p.Advice[0].Command != "bulkhead protect shop/web --lookups" {
+		t.Errorf("got %+v, %v from a daemon; want the advice to restrict lookups", p, err)
+	}
+	p, err = c.team("shop").Patch(t.Context(), r)
+	if len(p.Commands)+len(p.Advice) > 0 || !strings.Contains(strings.Join(p.Obstacles, "\n"), "only a cluster administrator") {
+		t.Errorf("got %+v, %v for a team; want an obstacle and no command", p, err)
+	}
+}
