@@ -5,6 +5,7 @@
 package servicegraph
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"encoding/json"
 	"fmt"
@@ -123,7 +124,13 @@ type Side struct {
 	Denied bool   `json:"denied,omitempty"`
 	Tier   string `json:"tier,omitempty"` // of the rule, or TierDefault for isolation without a matching rule
 	Rule   string `json:"rule,omitempty"` // never set for an end in another namespace
+
+	// Priority is that of the rule's policy, and is set only in the namespace tier. Daemons up to v0.8.0 omit it.
+	Priority int32 `json:"priority,omitempty"`
 }
+
+// PriorityOf returns the priority of a policy in the namespace tier, which is never 0.
+func PriorityOf(p *policy.Policy) int32 { return cmp.Or(p.Spec.Priority, policy.MaxPriority) }
 
 // TierDefault is the tier of a decision that no rule made.
 const TierDefault = "default"

@@ -67,6 +67,11 @@ func (g *Graphs) Explain(ctx context.Context, r api.ExplainRequest) (api.Explana
 		seen := apirow.Edge(&edge.Observed.Edge)
 		x.Seen = &seen
 	}
+	if edge != nil {
+		own := n.state.World().Judge(c)
+		doubts := []string{unknownOrder(own.Egress, edge.Egress), unknownOrder(own.Ingress, edge.Ingress)}
+		x.Notes = append(x.Notes, slices.DeleteFunc(doubts, func(text string) bool { return text == "" })...)
+	}
 	x.Partial = len(x.Notes) > 0
 	x.Unconfirmed = x.Partial
 	x.Notes = append(x.Notes, n.lag()...)

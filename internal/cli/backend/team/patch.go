@@ -62,11 +62,12 @@ func (g *Graphs) Patch(ctx context.Context, r api.PatchRequest) (api.Patch, erro
 	for _, name := range assumed {
 		b.Notef("your role cannot check that %s exists; the rule applies to that exact service name and port", name)
 	}
-	n.checkOthers(b, r.Deny)
+	gains := n.checkOthers(b, &r)
 	if b.Withhold(command.Command.RestrictsLookups) {
 		b.Obstaclef("only a cluster administrator can run protect --lookups, because it needs the daemons")
 	}
 	p, err := b.Finish()
+	p.Effect.Changes = append(p.Effect.Changes, gains...)
 	p.Effect.Overridable = decidesUnrecorded(b) || len(r.Revisions)+len(r.Reworks) > 0 && len(p.Effect.Changes) > 0
 	p.Subjects = subjects
 	p.Edges = nil // only the daemons record decisions
@@ -124,37 +125,67 @@ func (n *namespace) withImposedIsolation() (*state.State, error) {
 	return n.state.With(policies, n.state.Modes), err
 }
 
-// checkOthers reports the recorded calls for which policies outside the namespace defeat the patch.
-func (n *namespace) checkOthers(b *patch.Builder, deny bool) {
-	world := n.worldWith(n.state.WithSet(b.Writer.Result().At(n.now)), lastingSides)
-	world.Outcome = regardlessOfModes
+// checkOthers reports the recorded calls for which policies outside the namespace defeat the patch. It returns the
+// permissions that the patch gains by preceding a Deny rule of those policies, which the writer cannot see.
+func (n *namespace) checkOthers(b *patch.Builder, r *api.PatchRequest) (gains []api.PermissionChange) {
+	before, after := n.evaluator(b.Writer.Set), n.evaluator(b.Writer.Result())
 	covered := b.Covered()
 
 	for _, key := range n.keys() {
-		name := patch.NameOf(key)
+		name, e := patch.NameOf(key), n.published[key]
 		if !slices.Contains(covered, name) {
 			continue
 		}
-		seen := resolve.SeenEdge(n.view, &n.published[key].Observed.Edge)
-		d, _, known := world.Strictest(&seen)
-		if known && deny && d.Verdict == policy.Allow {
-			b.Obstaclef("%s stays allowed by a policy that administrators manage", key)
+		ownBefore, allBefore, _ := before(e)
+		own, all, known := after(e)
+		if !known {
+			continue
 		}
-		if !known || deny {
+		sides := lastingSides(e)
+		if r.Deny {
+			if all.Verdict == policy.Allow {
+				b.Obstaclef("%s stays allowed by a policy that administrators manage", key)
+			} else if doubt := cmp.Or(unknownOrder(own.Egress, sides.Egress), unknownOrder(own.Ingress, sides.Ingress)); doubt != "" {
+				b.Notef("%s may stay allowed: %s", key, doubt)
+			}
 			continue
 		}
 
-		check := func(end flow.End, side policy.SideDecision) {
-			switch owner := end.Service.Namespace; {
-			case side.Verdict == policy.Allow:
+		check := func(dir policy.Direction, end, peer flow.End, published servicegraph.Side) {
+			switch owner, doubt := end.Service.Namespace, unknownOrder(own.Side(dir), published); {
+			case all.Side(dir).Verdict == policy.Allow:
+				if allBefore.Side(dir).Verdict == policy.Deny && ownBefore.Side(dir).Verdict == policy.Allow {
+					gains = append(gains, api.PermissionChange{
+						Service: end.String(), Direction: dir.String(), Peer: peer.String(),
+						Gains: flow.PortName(key.Protocol, key.Port), Temporary: !r.Until.IsZero(),
+					})
+				}
+			case doubt != "":
+				b.Obstaclef("%s may stay denied: %s", key, doubt)
 			case owner == n.name || owner == "":
-				b.Obstaclef("%s stays denied: %s", key, side.Reason)
+				b.Obstaclef("%s stays denied: %s", key, all.Side(dir).Reason)
 			default:
 				b.Obstaclef("%s stays denied %s", key, untilAllowed(name, owner))
 			}
 		}
-		check(key.Client, d.Egress)
-		check(key.Server, d.Ingress)
+		check(policy.Egress, key.Client, key.Server, sides.Egress)
+		check(policy.Ingress, key.Server, key.Client, sides.Ingress)
+	}
+	return gains
+}
+
+// evaluator returns a function that decides an edge regardless of modes: by a set of own policies alone, and together with
+// all other policies.
+func (n *namespace) evaluator(set *policy.Set) func(*servicegraph.Edge) (own, all policy.Decision, known bool) {
+	s := n.state.WithSet(set.At(n.now))
+	alone, combined := s.World(), n.worldWith(s, lastingSides)
+	alone.Outcome, combined.Outcome = regardlessOfModes, regardlessOfModes
+
+	return func(e *servicegraph.Edge) (own, all policy.Decision, known bool) {
+		seen := resolve.SeenEdge(n.view, &e.Observed.Edge)
+		own, _, _ = alone.Strictest(&seen)
+		all, _, known = combined.Strictest(&seen)
+		return own, all, known
 	}
 }
 

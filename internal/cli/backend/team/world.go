@@ -59,8 +59,8 @@ func (n *namespace) worldWith(s *state.State, sides func(*servicegraph.Edge) *se
 	w.Judge = func(c policy.Connection) policy.Decision {
 		d := own(c)
 		if e := edges[keyOf(c)]; e != nil {
-			d.Egress = n.combine(d.Egress, sides(e).Egress, c.Client)
-			d.Ingress = n.combine(d.Ingress, sides(e).Ingress, c.Server)
+			d.Egress = n.combine(s.Policies.Set, d.Egress, sides(e).Egress, c.Client)
+			d.Ingress = n.combine(s.Policies.Set, d.Ingress, sides(e).Ingress, c.Server)
 			d.Verdict = min(d.Egress.Verdict, d.Ingress.Verdict)
 		}
 		return d
@@ -78,15 +78,15 @@ func keyOf(c policy.Connection) flow.Key {
 }
 
 // combine merges the decision of the namespace's own policies for one end with the published decision of all others.
-// It follows the order of the tiers. Priorities are not published, so within the namespace tier a Deny rule wins.
-func (n *namespace) combine(own policy.SideDecision, other servicegraph.Side, end identity.Peer) policy.SideDecision {
+// It follows the order of the tiers, and of the priorities within the namespace tier. set has the own policies.
+func (n *namespace) combine(set *policy.Set, own policy.SideDecision, other servicegraph.Side, end identity.Peer) policy.SideDecision {
 	ownRuleMatched := own.By != policy.Key{}
 	switch other.Tier {
 	case "": // no other policy decides
 		return own
 	case policy.AdminTier.String(): // it precedes the policies of the namespace, so the published decision applies
 	case policy.NamespaceTier.String():
-		if ownRuleMatched && !other.Denied {
+		if ownRuleMatched && prevails(set, own, other) {
 			return own
 		}
 	default: // a later tier, which applies only if the namespace's policies do not decide
@@ -95,6 +95,28 @@ func (n *namespace) combine(own policy.SideDecision, other servicegraph.Side, en
 		}
 	}
 	return n.publishedDecision(other, end)
+}
+
+// prevails reports whether an own rule decides although a published rule of the namespace tier matches too. A Deny rule
+// wins if the priorities are equal or unknown.
+func prevails(set *policy.Set, own policy.SideDecision, other servicegraph.Side) bool {
+	p := set.Find(own.By)
+	if p == nil || other.Priority == 0 || other.Priority == servicegraph.PriorityOf(p) {
+		return !other.Denied
+	}
+	bothAllow := own.Verdict == policy.Allow && !other.Denied
+	return bothAllow || servicegraph.PriorityOf(p) < other.Priority
+}
+
+// unknownOrder describes a published rule that contradicts an own one, if an older daemon has omitted its priority. The
+// verdict of [namespace.combine] is then an assumption. Otherwise it returns "".
+func unknownOrder(own policy.SideDecision, other servicegraph.Side) string {
+	lacksPriority := other.Tier == policy.NamespaceTier.String() && other.Priority == 0
+	if !lacksPriority || own.By == (policy.Key{}) || other.Denied == (own.Verdict == policy.Deny) {
+		return ""
+	}
+	return fmt.Sprintf("%s, which administrators manage, contradicts %s, and the daemons are too old to publish which has priority",
+		other.Rule, own.Rule)
 }
 
 // publishedDecision converts the published decision for one end of a connection, and gives it a reason.

@@ -256,7 +256,11 @@ func (s *worlds) side(e *simulate.Edge, dir policy.Direction, ends []identity.Pe
 	switch {
 	case !ok: // the edge cannot be evaluated
 	case inside && d.By != policy.Key{}:
-		return servicegraph.Side{Denied: d.Verdict == policy.Deny, Tier: tierOf(world.Set, d), Rule: d.Rule}
+		out := servicegraph.Side{Denied: d.Verdict == policy.Deny, Tier: tierOf(world.Set, d), Rule: d.Rule}
+		if p := world.Set.Find(d.By); p != nil && out.Tier == policy.NamespaceTier.String() {
+			out.Priority = servicegraph.PriorityOf(p)
+		}
+		return out
 	case d.Verdict == policy.Deny:
 		return servicegraph.Side{Denied: true, Tier: servicegraph.TierDefault}
 	}

@@ -1,6 +1,7 @@
 package publish_test
 
 import (
+	"fmt"
 	"net/netip"
 	"slices"
 	"strings"
@@ -233,5 +234,44 @@ func TestTeamIsNotAdvisedToRestrictLookups(t *testing.T) {
 	p, err = c.team("shop").Patch(t.Context(), r)
 	if len(p.Commands)+len(p.Advice) > 0 || !strings.Contains(strings.Join(p.Obstacles, "\n"), "only a cluster administrator") {
 		t.Errorf("got %+v, %v for a team; want an obstacle and no command", p, err)
+	}
+}
+
+func TestTeamFollowsThePriorityOfAGlobalPolicy(t *testing.T) {
+	for _, tt := range []struct {
+		action   string // of the GlobalPolicy; the team asks for the opposite
+		priority int
+		want     string
+	}{
+		{"Deny", 999, "deny"}, {"Deny", 1000, "deny"}, {"Deny", 1001, "allow"},
+		{"Allow", 999, "allow"}, {"Allow", 1000, "deny"}, {"Allow", 1001, "deny"},
+	} {
+		c := newCluster(t)
+		c.pod("shop/web")
+		c.applyPolicies(fmt.Sprintf("apiVersion: bulkhead.dev/v1alpha1\nkind: GlobalPolicy\nmetadata: {name: global}\n"+
+			"spec: {namespaceSelector: {}, podSelector: {}, isolate: false, priority: %d, "+
+			"egress: [{action: %s, to: [{ipBlock: {cidr: 203.0.113.0/24}}]}]}\n", tt.priority, tt.action))
+		deny := tt.action == "Allow"
+		c.connect("shop/web", "203.0.113.77", 443, map[bool]policy.Verdict{false: policy.Deny, true: policy.Allow}[deny])
+		c.publish()
+
+		call := api.Connection{Client: "shop/web", Server: "203.0.113.77", Port: 443}
+		p, err := c.team("shop").Patch(t.Context(), api.PatchRequest{Calls: []api.Call{{Connection: call}}, Deny: deny})
+		c.check(err)
+		succeeds := deny == (tt.want == "deny")
+		if succeeds != (len(p.Obstacles) == 0) || succeeds && len(p.Effect.Changes) != 1 {
+			t.Errorf("%+v: got the obstacles %q and the effect %+v; want success with one change: %t", tt, p.Obstacles, p.Effect, succeeds)
+		}
+
+		for _, e := range p.Edits {
+			c.applyPolicies(e.After)
+		}
+		r := api.ExplainRequest{Client: call.Client, Server: call.Server, Protocol: "TCP", Port: call.Port}
+		ofDaemon, err := c.Query.Explain(t.Context(), r)
+		c.check(err)
+		ofTeam, err := c.team("shop").Explain(t.Context(), r)
+		if ofDaemon.Policy != tt.want || ofTeam.Policy != tt.want {
+			t.Errorf("%+v: got %s from a daemon, and %s, %v for the team", tt, ofDaemon.Policy, ofTeam.Policy, err)
+		}
 	}
 }
