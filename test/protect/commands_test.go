@@ -38,6 +38,7 @@ func runEveryKind(s *shop, namespace string) {
 		{command.Review("shop/web"), 0, "shop/db TCP/80"},
 		{command.Flows("shop/web"), 0, "shop/db"},
 		{command.Generate("shop/web"), 0, "name: web"},
+		{command.Refuse(call), 0, "refused"},
 		{command.DenyAlert(id, "shop/db:TCP/80"), 0, "The denial is recorded"},
 		{command.AllowAlert(id, "shop/db:TCP/80"), 0, "allowed"},
 		{command.Quarantine(id).Yes(), 0, "In quarantine: shop/web-1"},

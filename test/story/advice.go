@@ -97,7 +97,9 @@ func (a advice) has(c *command) bool {
 }
 
 // advisedVerbs are the commands that a story runs as advice.
-var advisedVerbs = slices.Concat(followed, []string{"alerts ack", "alerts mute", "flows", "graph", "names", "policy generate", "policy get", "quarantine", "workloads"})
+var advisedVerbs = slices.Concat(followed, []string{
+	"alerts ack", "alerts mute", "flows", "graph", "names", "policy generate", "policy get", "quarantine", "review refuse", "workloads",
+})
 
 // canFollow reports whether a story can run an advice, or imitate it. Other programs would act outside of the story.
 func (p *player) canFollow(a advice) bool {
@@ -180,6 +182,13 @@ func (p *player) runAdvice(a advice) *turn {
 		whole = &turn{verb: t.verb, before: cmp.Or(whole, t).before, after: t.after, command: t.command}
 		if t.command.code != 0 {
 			break
+		}
+	}
+
+	if whole.command.verb == "review refuse" && whole.command.code == 0 { // the user no longer wants these calls
+		for _, x := range filter(p.calls(), func(x call) bool { return p.states(a, x) }) {
+			delete(p.observed, x)
+			p.refused[x] = true
 		}
 	}
 

@@ -10,11 +10,12 @@ import (
 var corrections = []*correction{
 	{
 		since: "v0.9.0", commands: "`protect`",
-		result: "It no longer advises `deny` for a name that a temporary rule for a block allows. That command is refused until the rule ends.",
+		result: "It no longer advises a `deny` that would exit with 3, such as for an alias of an allowed name. It advises `review refuse` if the call is recorded.",
 		explains: func(d difference) bool {
-			want, _ := d.texts()
-			lacksDeny := strings.HasSuffix(d.subject, ".commands[]") && d.got == nil && strings.Contains(want, "bulkhead deny ")
-			return d.in("protect") && lacksDeny && strings.Contains(d.current.stdout, `"temporary-rule"`)
+			want, got := d.texts()
+			lacksDeny := strings.Contains(want, "bulkhead deny ") && !strings.Contains(got, "bulkhead deny ")
+			isReplaced := strings.Contains(d.subject, ".commands") && (lacksDeny || strings.Contains(got, "review refuse "))
+			return d.in("protect") && isReplaced && strings.Contains(d.current.stdout, "would not reliably block it")
 		},
 	},
 	{

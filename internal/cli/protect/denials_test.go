@@ -169,5 +169,8 @@ func TestNoAdviceToDenyNameUnderTemporaryBlock(t *testing.T) {
 	s.protect("", "--yes", finished)
 	s.command("allow shop/api 0.0.0.0/0 443 --for 2h")
 	s.dialWithWaiver("pay.example", flow.ByTemporaryRule)
-	s.protect("", "", "bulkhead allow shop/api pay.example TCP/443", "cannot be denied until that rule ends", "!bulkhead deny")
+	s.protect("", "", "bulkhead allow shop/api pay.example TCP/443", "would not reliably block it", "!bulkhead deny",
+		"bulkhead review refuse shop/api pay.example TCP/443")
+	s.command("review refuse shop/api pay.example TCP/443")
+	s.protect("", "", "!bulkhead allow shop/api pay.example")
 }

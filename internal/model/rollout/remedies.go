@@ -2,8 +2,6 @@ package rollout
 
 import (
 	"cmp"
-	"context"
-	"net/netip"
 	"slices"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
@@ -12,7 +10,6 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/text/advice"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
-	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
 // blockerFor returns the reason and the remedies for a consequence in the preview of a step that holds back a service.
@@ -112,87 +109,4 @@ func (r *Run) within(scope command.Command, selects func(service string) bool) *
 // withinApplication is like within for a namespace or project.
 func (r *Run) withinApplication(name string) *Run {
 	return r.within(command.Protect().In(name), func(service string) bool { return r.Facts.applicationOf(service) == name })
-}
-
-// withdrawRefusedDenials removes the advice to deny a call to a name that a temporary rule lets pass, if "deny" would refuse
-// that. A Deny rule cannot have a name, so it cannot override a rule for a block.
-func (r *Run) withdrawRefusedDenials(ctx context.Context) {
-	for i := range r.Report.Denials {
-		d := &r.Report.Denials[i]
-		deny := slices.IndexFunc(d.Advice, func(a advice.Advice) bool { return a.Purpose == advice.Deny })
-		if deny < 0 || !d.OfTrial() || !slices.Contains(d.Names, d.Server) {
-			continue
-		}
-
-		if patch, err := r.denial(ctx, d.Edge); err == nil && len(patch.Obstacles) > 0 {
-			d.Commands, d.Advice = slices.Delete(d.Commands, deny, deny+1), slices.Delete(d.Advice, deny, deny+1)
-			d.Reason += "; its name cannot be denied until that rule ends"
-		}
-	}
-}
-
-// denial returns the patch that denies a call.
-func (r *Run) denial(ctx context.Context, e api.Edge) (api.Patch, error) {
-	call := api.Call{Connection: api.Connection{Client: e.Client, Server: e.Server, Protocol: e.Protocol, Port: e.Port}}
-	return r.Advisor.Patch(ctx, api.PatchRequest{Deny: true, Calls: []api.Call{call}}, "")
-}
-
-// noteSideEffects adds to each printed denial the other calls that it would stop. An address may have several names, and
-// the world has every address.
-func (r *Run) noteSideEffects(ctx context.Context) {
-	known := map[string]string{}
-	warning := func(e api.Edge, commands []string) string {
-		deny := r.deny(e).Stored
-		if _, done := known[deny]; !done && slices.Contains(commands, deny) {
-			known[deny] = r.sideEffects(ctx, apirow.ByName(e))
-		}
-		return known[deny]
-	}
-
-	shown := FirstDenials(r.Report.Denials)
-	for i, d := range r.Report.Denials {
-		if slices.ContainsFunc(shown, func(o Denial) bool { return SameEdge(o.Edge, d.Edge) }) {
-			r.Report.Denials[i].Reason += warning(d.Edge, d.Commands)
-		}
-	}
-	for _, s := range r.Report.Services {
-		for _, list := range [][]Blocker{s.Blockers, s.Narrowing} {
-			for i, b := range list {
-				list[i].Reason += warning(b.Edge, b.Commands)
-			}
-		}
-	}
-}
-
-// sideEffects describes the other observed calls that the denial of one would stop, or returns "".
-func (r *Run) sideEffects(ctx context.Context, e api.Edge) string {
-	// Each preview surveys all nodes, so it is made only if another call can be affected.
-	_, notAnAddress := netip.ParseAddr(e.Server)
-	mayOverlap := func(o api.Edge) bool {
-		overlaps := (e.Server == policy.NetworkWorld && o.Server != e.Server) || (notAnAddress == nil && len(o.Names) > 0)
-		return overlaps && o.Client == e.Client && o.Protocol == e.Protocol && o.Port == e.Port
-	}
-	if !slices.ContainsFunc(r.Facts.Graph.Edges, mayOverlap) {
-		return ""
-	}
-
-	patch, err := r.denial(ctx, e)
-	var p api.Preview
-	if len(patch.Edits) > 0 {
-		p, err = r.Advisor.Preview(ctx, api.ApplyRequest{Edits: patch.Edits})
-	}
-	if err != nil {
-		return "; denying it may break other calls, so try that with --dry-run"
-	}
-
-	var others []string
-	for _, c := range impact.OfKind(impact.Consequences(p), breaks) {
-		if apirow.CallOf(*c.Call) != apirow.CallOf(e) {
-			others = append(others, r.Facts.edgeText(*c.Call))
-		}
-	}
-	if len(others) == 0 {
-		return ""
-	}
-	return "; denying it also breaks " + List(others)
 }

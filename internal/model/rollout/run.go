@@ -104,8 +104,7 @@ func (r *Run) Plan(ctx context.Context) error {
 	for _, step := range r.Report.Steps {
 		step.Tried = r.measureTried(ctx, step)
 	}
-	r.withdrawRefusedDenials(ctx)
-	r.noteSideEffects(ctx)
+	r.checkDenials(ctx)
 	return nil
 }
 

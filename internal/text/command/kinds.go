@@ -30,6 +30,7 @@ var (
 	kindAdopt       = kind("adopt")
 	kindDoctor      = kind("doctor")
 	kindReview      = kind("review")
+	kindRefuse      = kind("review refuse")
 	kindShowAlert   = kind("alerts show")
 	kindAckAlert    = kind("alerts ack")
 	kindQuarantine  = kind("quarantine")
@@ -153,6 +154,9 @@ func Doctor(node string) Command { return of(kindDoctor).Option("--node", node) 
 
 // Review lists the calls of a service that need a decision.
 func Review(service string) Command { return of(kindReview).Option("--service", service) }
+
+// Refuse refuses a recorded call in the review, and changes no verdict.
+func Refuse(c Call) Command { return of(kindRefuse, c.args()...) }
 
 // ShowAlert shows an alert.
 func ShowAlert(id string) Command { return of(kindShowAlert, id) }

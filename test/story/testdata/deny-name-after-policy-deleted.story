@@ -1,4 +1,4 @@
-# The client is enforced, and its egress is open. The printed deny can only record the decision, which protect follows.
+# The client is enforced, and its egress is open. A deny can only record the decision, which protect follows.
 platform cni
 deploy shop/db tier=data
 deploy shop/web tier=front
@@ -10,5 +10,5 @@ stranger shop/web db.vendor.example 443
 bulkhead allow shop/web db.vendor.example TCP/443
 bulkhead policy delete shop/web
 bulkhead protect --dry-run -n shop
-follow deny 0
+bulkhead deny shop/web db.vendor.example TCP/443
 finish shop narrow
