@@ -9,6 +9,10 @@ import (
 // docs/guides/upgrade.md is generated from it.
 var corrections = []*correction{
 	{
+		since: "v0.9.0", commands: "`allow`",
+		result: "For an alert about a lookup, it allows the port of a recorded call to that name. It assumes TCP/443 only if there is none.",
+	},
+	{
 		since: "v0.9.0", commands: "`protect`",
 		result: "It no longer advises a `deny` that would exit with 3, such as for an alias of an allowed name. It advises `review refuse` if the call is recorded.",
 		explains: func(d difference) bool {

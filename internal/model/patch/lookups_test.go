@@ -12,6 +12,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/resolve"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 )
 
 func egressTo(peer string, ports ...int) string {
@@ -287,6 +288,42 @@ func TestFormerResolverNeedsNoRule(t *testing.T) {
 		s := sourceOf(t, ix.View(), webCalls()).State
 		if got := UpstreamsWithoutRule(s.View, edges, s.World().Judge); len(got) != want {
 			t.Errorf("with the resolver %s: got %v, want %d queries", resolver, got, want)
+		}
+	}
+}
+
+func TestCallAfterLookup(t *testing.T) {
+	now := time.Now()
+	edge := func(client, name string, port uint16, age time.Duration) flow.Edge {
+		return flow.Edge{Last: now.Add(-age), Key: flow.Key{
+			Client:   flow.End{Kind: identity.Pod, Service: identity.Service{Namespace: "shop", Name: client}},
+			Server:   flow.End{Kind: identity.World, Name: name},
+			Protocol: identity.TCP,
+			Port:     port,
+		}}
+	}
+	refused := edge("web", "a.example", 22, 0)
+	refused.Decision.At = now
+
+	for name, tt := range map[string]struct {
+		edges []flow.Edge
+		port  uint16
+		note  string
+	}{
+		"no call":      {nil, 443, "443 is assumed; for another: bulkhead allow shop/web a.example TCP/PORT"},
+		"other calls":  {[]flow.Edge{edge("db", "a.example", 81, 0), edge("web", "b.example", 82, 0), refused}, 443, "443 is assumed"},
+		"latest call":  {[]flow.Edge{edge("web", "a.example", 81, time.Hour), edge("web", "a.example", 8443, 0)}, 8443, "TCP/8443 is taken from"},
+		"443 was seen": {[]flow.Edge{edge("web", "a.example", 443, time.Hour), edge("web", "a.example", 81, 0)}, 443, "TCP/443 is taken from"},
+	} {
+		source := sourceOf(t, cluster())
+		source.Edges = tt.edges
+		b, err := New(source, &api.PatchRequest{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		got := b.CallAfterLookup(command.Call{Client: "shop/web", Server: "a.example", Protocol: "TCP", Port: 443})
+		if got.Port != tt.port || !strings.Contains(b.Patch.Notes[0], tt.note) {
+			t.Errorf("%s: got port %d and %q, want %d and %q", name, got.Port, b.Patch.Notes, tt.port, tt.note)
 		}
 	}
 }

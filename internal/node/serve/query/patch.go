@@ -21,7 +21,6 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/config"
 	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/permit"
-	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/count"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -257,15 +256,13 @@ func isUnknownPod(b *patch.Builder, end string, at time.Time) bool {
 	return owner == nil || owner.Since.After(at)
 }
 
-// patchLookup decides the name in an alert about a lookup. The call that would have followed was never made, so its port
-// is a guess, which the patch states. The alert therefore suggests another command, which allows only the lookup.
+// patchLookup decides the name in an alert about a lookup. Scripts rely on it to allow a call too, although a lookup has no
+// port. The alert therefore suggests another command, which allows only the lookup.
 func patchLookup(b *patch.Builder, r *api.PatchRequest, a *alert.Alert) {
 	call := api.Call{Connection: api.Connection{Client: a.Client.Service, Server: a.Server.Name, Protocol: api.ProtocolLookup}}
-	if guess := a.LookupCall(); guess.Port != 0 && !r.Deny {
-		call.Protocol, call.Port = guess.Protocol, guess.Port
-		guess.UnknownPort = true
-		other := command.Allow(guess.Shown(directory.WordsOf(b.Writer.View).Name))
-		b.Notef("a lookup shows no port, so %d is assumed; for another: %s", guess.Port, other)
+	if likely := a.LookupCall(); likely.Port != 0 && !r.Deny {
+		next := b.CallAfterLookup(likely)
+		call.Protocol, call.Port = next.Protocol, next.Port
 	}
 	if err := b.DecideNamed(call); err != nil {
 		b.Obstaclef("%s: %v", a.Server.Name, err)
