@@ -10,6 +10,14 @@ import (
 var corrections = []*correction{
 	{
 		since: "v0.9.0", commands: "`allow`",
+		result: "A team's command exits with 0, and lists the call in its effect, if its rule precedes the Deny rule of a GlobalPolicy.",
+		explains: func(d difference) bool {
+			wasRefused := d.in("allow") && strings.Contains(d.previous.stderr, "which administrators manage, denies it")
+			return wasRefused && d.current.code == 0 && (d.exits(exitRefused, 0) || strings.HasPrefix(d.subject, "."))
+		},
+	},
+	{
+		since: "v0.9.0", commands: "`allow`",
 		result: "For an alert about a lookup, it allows the port of a recorded call to that name. It assumes TCP/443 only if there is none.",
 	},
 	{
