@@ -9,12 +9,25 @@ import (
 // docs/guides/upgrade.md is generated from it.
 var corrections = []*correction{
 	{
-		since: "v0.9.0", commands: "`protect`",
-		result: "It no longer advises `deny` for a name that a temporary rule for a block allows. That command is refused until the rule ends.",
+		since: "v0.9.0", commands: "`allow`",
+		result: "A team's command exits with 0, and lists the call in its effect, if its rule precedes the Deny rule of a GlobalPolicy.",
 		explains: func(d difference) bool {
-			want, _ := d.texts()
-			lacksDeny := strings.HasSuffix(d.subject, ".commands[]") && d.got == nil && strings.Contains(want, "bulkhead deny ")
-			return d.in("protect") && lacksDeny && strings.Contains(d.current.stdout, `"temporary-rule"`)
+			wasRefused := d.in("allow") && strings.Contains(d.previous.stderr, "which administrators manage, denies it")
+			return wasRefused && d.current.code == 0 && (d.exits(exitRefused, 0) || strings.HasPrefix(d.subject, "."))
+		},
+	},
+	{
+		since: "v0.9.0", commands: "`allow`",
+		result: "For an alert about a lookup, it allows the port of a recorded call to that name. It assumes TCP/443 only if there is none.",
+	},
+	{
+		since: "v0.9.0", commands: "`protect`",
+		result: "It no longer advises a `deny` that would exit with 3, such as for an alias of an allowed name. It advises `review refuse` if the call is recorded.",
+		explains: func(d difference) bool {
+			want, got := d.texts()
+			lacksDeny := strings.Contains(want, "bulkhead deny ") && !strings.Contains(got, "bulkhead deny ")
+			isReplaced := strings.Contains(d.subject, ".commands") && (lacksDeny || strings.Contains(got, "review refuse "))
+			return d.in("protect") && isReplaced && strings.Contains(d.current.stdout, "would not reliably block it")
 		},
 	},
 	{
