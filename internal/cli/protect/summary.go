@@ -79,8 +79,12 @@ func (r *run) addNotes(s *Summary) {
 // the absence of a next command for the end.
 func (r *run) nextSentence() rollout.Sentence {
 	if r.Report.Done && len(r.Report.Services) > 0 {
+		namespace := cmp.Or(r.Opts.Namespace, r.env.NamespaceFlag())
+		if r.Facts.Team { // it can see only one, which the names of the services may have selected
+			namespace, _, _ = strings.Cut(r.Report.Services[0].Name, "/")
+		}
 		see := command.Exposure().Flag("-A")
-		if namespace := cmp.Or(r.Opts.Namespace, r.env.NamespaceFlag()); namespace != "" {
+		if namespace != "" {
 			see = command.Exposure().In(namespace)
 		}
 		inspect := r.Facts.Suggest(advice.Inspect, see)

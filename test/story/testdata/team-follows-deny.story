@@ -8,3 +8,6 @@ bulkhead deny shop/db api.pay.example lookup -n shop
 follow-advice protect 0 if-printed
 bulkhead deny shop/web api.pay.example 443 -n shop
 follow-advice protect 0
+bulkhead protect shop/web --accept traffic,start,job
+bulkhead protect shop/web --accept traffic,start,job
+follow-advice inspect 0

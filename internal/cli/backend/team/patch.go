@@ -64,7 +64,7 @@ func (g *Graphs) Patch(ctx context.Context, r api.PatchRequest) (api.Patch, erro
 	}
 	gains := n.checkOthers(b, &r)
 	if b.Withhold(command.Command.RestrictsLookups) {
-		b.Obstaclef("only a cluster administrator can run protect --lookups, because it needs the daemons")
+		b.Notef("only a cluster administrator can run protect --lookups, because it needs the daemons")
 	}
 	p, err := b.Finish()
 	p.Effect.Changes = append(p.Effect.Changes, gains...)

@@ -93,7 +93,10 @@ func (c *cluster) applyPolicies(text string) {
 	c.check(err)
 	for _, p := range list {
 		c.server.Apply(c.t, p.Text)
-		c.await(func() bool { return c.Desired.Snapshot().Policies.Set.Find(p.Key()) != nil })
+		c.await(func() bool {
+			set := c.Desired.Snapshot().Policies.Set
+			return set.Find(p.Key()) != nil || set.FindShadow(p.Key()) != nil
+		})
 	}
 }
 

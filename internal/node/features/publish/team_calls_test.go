@@ -232,8 +232,17 @@ func TestTeamIsNotAdvisedToRestrictLookups(t *testing.T) {
 		t.Errorf("got %+v, %v from a daemon; want the advice to restrict lookups", p, err)
 	}
 	p, err = c.team("shop").Patch(t.Context(), r)
-	if len(p.Commands)+len(p.Advice) > 0 || !strings.Contains(strings.Join(p.Obstacles, "\n"), "only a cluster administrator") {
-		t.Errorf("got %+v, %v for a team; want an obstacle and no command", p, err)
+	if len(p.Commands)+len(p.Advice) > 0 || len(p.Obstacles) == 0 || !strings.Contains(strings.Join(p.Notes, "\n"), "only a cluster administrator") {
+		t.Errorf("got %+v, %v for a team; want an obstacle, a note and no command", p, err)
+	}
+
+	// A lookup that only a shadow would deny needs no administrator.
+	c.applyPolicies(shopPolicy("db-lookups", "{podSelector: {matchLabels: {app: db}}, mode: shadow, isolate: false, lookups: {names: [b.example]}}"))
+	c.publish()
+	lookup.Client = "shop/db"
+	p, err = c.team("shop").Patch(t.Context(), api.PatchRequest{Calls: []api.Call{{Connection: lookup}}})
+	if err != nil || len(p.Commands)+len(p.Obstacles) > 0 || !strings.Contains(strings.Join(p.Notes, "\n"), "only a cluster administrator") {
+		t.Errorf("got %+v, %v beside a shadow; want only notes", p, err)
 	}
 }
 
