@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"hash/fnv"
 	"maps"
+	"math"
 	"slices"
 	"strconv"
 	"time"
@@ -55,20 +56,21 @@ func editIDs(c api.ObjectChange) (ids []editID) {
 }
 
 // AgreeOnNumbers returns an object history with the numbers that any node has listed, and publishes those that are new.
+// Since divides the numbers between its two lists, so that equal edits before and after a restart do not share one.
 func (k *API) AgreeOnNumbers(h api.ObjectHistory) api.ObjectHistory {
-	h.Changes = agreeOnNumbers(k.objectHistory.listed, h.Changes, h.Since)
-	h.Earlier = agreeOnNumbers(k.objectHistory.listed, h.Earlier, 0)
+	h.Changes = agreeOnNumbers(k.objectHistory.listed, h.Changes, h.Since, math.MaxUint64)
+	h.Earlier = agreeOnNumbers(k.objectHistory.listed, h.Earlier, 0, h.Since)
 	return h
 }
 
-// agreeOnNumbers takes and returns changes, newest first, whose numbers exceed since.
-func agreeOnNumbers(table *ledger.Table[listedChange], changes []api.ObjectChange, since uint64) []api.ObjectChange {
+// agreeOnNumbers takes and returns changes, newest first. It adopts and publishes only numbers above since, up to last.
+func agreeOnNumbers(table *ledger.Table[listedChange], changes []api.ObjectChange, since, last uint64) []api.ObjectChange {
 	if table == nil || len(changes) == 0 {
 		return changes
 	}
 	listed := map[uint64]listedChange{}
 	for key, c := range table.All() {
-		if number, err := strconv.ParseUint(key, 10, 64); err == nil && number > since {
+		if number, err := strconv.ParseUint(key, 10, 64); err == nil && number > since && number <= last {
 			listed[number] = c
 		}
 	}
@@ -77,7 +79,7 @@ func agreeOnNumbers(table *ledger.Table[listedChange], changes []api.ObjectChang
 	for _, c := range changes[:min(len(changes), maxObjectChanges)] {
 		known := listed[c.Number]
 		added := slices.DeleteFunc(editIDs(c), func(id editID) bool { return slices.Contains(known.Edits, id) })
-		if !c.Late && len(added) > 0 {
+		if !c.Late && c.Number <= last && len(added) > 0 {
 			table.Add(strconv.FormatUint(c.Number, 10), listedChange{Time: cmp.Or(known.Time, c.Time), Edits: added})
 		}
 	}

@@ -2,6 +2,7 @@ package kubesync
 
 import (
 	"fmt"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -64,7 +65,7 @@ func TestListedNumbersHoldOnAllNodes(t *testing.T) {
 			list := func(own string) string {
 				changes := parseChanges(own)
 				started := changes[len(changes)-1].Number - 5
-				return formatChanges(agreeOnNumbers(table, changes, started))
+				return formatChanges(agreeOnNumbers(table, changes, started, math.MaxUint64))
 			}
 
 			for _, step := range [][2]string{{c.first, c.first}, {c.second, c.want}, {c.first, c.first}, {c.second, c.want}} {
@@ -73,5 +74,19 @@ func TestListedNumbersHoldOnAllNodes(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+func TestEqualEditsKeepTheirNumbersAcrossARestart(t *testing.T) {
+	e := envtest.New(t, func() time.Time { return time.Unix(400, 0) })
+	k := &API{}
+	k.objectHistory.listed = ledger.Register(ledger.New(e.Store, e.Hub, e.Log, e.Now), "numbers", listedRules)
+	const earlier, later = "100:web 101:db 102:dns", "110:web 111:cache"
+
+	for range 2 { // the second call reads the numbers that the first has published
+		h := k.AgreeOnNumbers(api.ObjectHistory{Since: 105, Changes: parseChanges(later), Earlier: parseChanges(earlier)})
+		if got := [2]string{formatChanges(h.Earlier), formatChanges(h.Changes)}; got != [2]string{earlier, later} {
+			t.Fatalf("got %q, want %q and %q", got, earlier, later)
+		}
 	}
 }
