@@ -58,7 +58,7 @@ func TestEachWriteExplainsOneEdit(t *testing.T) {
 		seen(2*time.Minute, fieldManager, false),
 		seen(4*time.Minute, "", true),
 	}
-	if got, want := slices.Concat(causesOf(changes, []*cause{deletion})...), []*cause{nil, nil, nil, deletion}; !slices.Equal(got, want) {
+	if got, want := slices.Concat(policyhistory.CausesOf(changes, []*cause{deletion})...), []*cause{nil, nil, nil, deletion}; !slices.Equal(got, want) {
 		t.Errorf("got %v, want %v", got, want)
 	}
 }

@@ -36,7 +36,7 @@ func (b *Cluster) joinedObjectHistory(ctx context.Context) (*joinedObjectHistory
 	h := &joinedObjectHistory{seen: seen, commands: b.commandsFor(ctx, all)}
 
 	byNumber := map[uint64]*joinedChange{}
-	for i, causes := range slices.Backward(causesOf(all, h.commands)) {
+	for i, causes := range slices.Backward(policyhistory.CausesOf(all, h.commands)) {
 		for j, by := range causes {
 			first := api.ObjectChange{Number: all[i].Number, Time: all[i].Time, Who: all[i].Who, Late: all[i].Late}
 			if by != nil {
@@ -56,7 +56,7 @@ func (b *Cluster) joinedObjectHistory(ctx context.Context) (*joinedObjectHistory
 	return h, err
 }
 
-// add takes an edit of a part, by its index in the result of [causesOf].
+// add takes an edit of a part, by its index in the result of [policyhistory.CausesOf].
 func (c *joinedChange) add(part api.ObjectChange, edit int) {
 	c.parts = slices.Compact(append(c.parts, part.Number))
 	if edit >= len(part.Policies) {
@@ -159,7 +159,7 @@ func (b *Cluster) joinRecords(ctx context.Context, page *api.Records) {
 	}
 	numbers := map[rowKey]uint64{}
 	for node, list := range rows {
-		for i, causes := range causesOf(seen[node], commands) {
+		for i, causes := range policyhistory.CausesOf(seen[node], commands) {
 			r := list[i]
 			if j := slices.IndexFunc(commands, func(c *cause) bool { return c.made(r.Number, r.Time) }); j >= 0 {
 				causes = commands[j : j+1]

@@ -36,14 +36,6 @@ type journal struct {
 
 func configMaps(namespace string) string { return "/api/v1/namespaces/" + namespace + "/configmaps" }
 
-// mayHold reports whether an entry is valid in the journal of a namespace. A team can write anything into its journal,
-// and an administrator may run the undo, so such an entry must stay within what the team can change itself.
-func mayHold(namespace string, e policyhistory.Entry) bool {
-	outside := func(p api.PolicyText) bool { return p.Namespace != namespace || !kinds[p.Kind].namespaced }
-	onlyPolicies := len(e.Modes)+len(e.Overrides)+len(e.Replaced)+len(e.Generations) == 0
-	return namespace == policyhistory.CentralJournal || (onlyPolicies && !slices.ContainsFunc(slices.Concat(e.Policies, e.Steps), outside))
-}
-
 // readJournal returns the journal of a namespace, which is empty if it does not exist.
 func (b *Cluster) readJournal(ctx context.Context, namespace string) (*journal, error) {
 	j := &journal{
@@ -67,7 +59,7 @@ func (j *journal) decode() (err error) {
 		return api.Errorf(api.Internal, "ConfigMap %s/%s is not a journal of changes: %v; delete it to start a new one",
 			j.Namespace, policyhistory.JournalName, err)
 	}
-	j.entries = slices.DeleteFunc(j.entries, func(e policyhistory.Entry) bool { return !mayHold(j.Namespace, e) })
+	j.entries = slices.DeleteFunc(j.entries, func(e policyhistory.Entry) bool { return !e.IsValidIn(j.Namespace) })
 	return nil
 }
 

@@ -11,6 +11,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 
+	"github.com/bulkhead-firewall/bulkhead/internal/model/policyhistory"
 	"github.com/bulkhead-firewall/bulkhead/internal/restclient"
 	"github.com/bulkhead-firewall/bulkhead/kube"
 )
@@ -21,9 +22,9 @@ import (
 // Source: kustomize-controller, KustomizationReconciler.apply; fluxcd/pkg, ssa.PatchReplaceFieldsManagers.
 const (
 	// fieldManager writes the policies that no controller applies. A file that adopts one must replace all of its rules.
-	fieldManager = "kubectl-bulkhead"
+	fieldManager = policyhistory.PluginManager
 	// lastingManager writes what has to stay although no manifest has it.
-	lastingManager = "bulkhead"
+	lastingManager = policyhistory.LastingManager
 )
 
 // managerOf returns the field manager for an edit.

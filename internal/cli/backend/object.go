@@ -10,12 +10,13 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/policyhistory"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
 const (
 	lastApplied = "kubectl.kubernetes.io/last-applied-configuration"
-	changeCause = "kubernetes.io/change-cause"
+	changeCause = policyhistory.ChangeCause
 
 	// maxLastApplied leaves room for other annotations within the API server's limit of 256 KiB.
 	maxLastApplied = 200 << 10

@@ -53,7 +53,7 @@ func (b *Cluster) record(ctx context.Context, r api.ApplyRequest, p *plan, done 
 		namespace = p.undo.journal
 	}
 	err := b.updateJournal(ctx, namespace, add)
-	if own := cmp.Or(append(e.Namespaces(), b.ownJournal())...); api.HasCode(err, api.Denied) && mayHold(own, e) {
+	if own := cmp.Or(append(e.Namespaces(), b.ownJournal())...); api.HasCode(err, api.Denied) && e.IsValidIn(own) {
 		namespace = own
 		err = b.updateJournal(ctx, namespace, add)
 	}

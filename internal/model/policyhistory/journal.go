@@ -69,6 +69,16 @@ func (e *Entry) Writes() []api.PolicyText {
 	return e.Policies
 }
 
+// IsValidIn reports whether the journal of a namespace may have an entry. A team can write anything into its journal,
+// and an administrator may run the undo, so such an entry must stay within what the team can change itself.
+func (e *Entry) IsValidIn(namespace string) bool {
+	outside := func(p api.PolicyText) bool {
+		return p.Namespace != namespace || p.Kind != policy.KindPolicy && p.Kind != policy.KindNetworkPolicy
+	}
+	onlyPolicies := len(e.Modes)+len(e.Overrides)+len(e.Replaced)+len(e.Generations) == 0
+	return namespace == CentralJournal || (onlyPolicies && !slices.ContainsFunc(slices.Concat(e.Policies, e.Steps), outside))
+}
+
 // Concerns reports whether an entry selected or changed a namespace. "" stands for all.
 func (e *Entry) Concerns(namespace string) bool {
 	return namespace == "" || e.Scope == namespace || slices.Contains(e.Namespaces(), namespace)

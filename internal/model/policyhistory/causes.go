@@ -1,0 +1,123 @@
+package policyhistory
+
+import (
+	"cmp"
+	"maps"
+	"reflect"
+	"slices"
+	"strings"
+	"time"
+
+	"sigs.k8s.io/yaml"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+)
+
+const (
+	// PluginManager and LastingManager are the field managers of the plugin.
+	PluginManager  = "kubectl-bulkhead"
+	LastingManager = "bulkhead"
+	// ChangeCause is the annotation that has the message of the latest command.
+	ChangeCause = "kubernetes.io/change-cause"
+
+	// maxSkew is above the difference between the clocks of a user and a node.
+	maxSkew = time.Minute
+)
+
+// journaled is a pointer to an Entry, or to a type that embeds one.
+type journaled interface {
+	comparable
+	entry() *Entry
+}
+
+func (e *Entry) entry() *Entry { return e }
+
+// distance returns how long before or after the command a node saw something.
+func (e *Entry) distance(at time.Time) time.Duration {
+	return max(cmp.Or(e.Began, e.Time).Sub(at), at.Sub(e.Time), 0)
+}
+
+// IsNear reports whether the command may have run at a time of a node's clock.
+func (e *Entry) IsNear(at time.Time) bool { return e.distance(at) < maxSkew }
+
+// CausesOf returns the command of each edit that one node saw: for each change, those of its policies and then those of its
+// modes. It is nil for an edit of another tool. Each write explains one edit, which is the nearest in time.
+func CausesOf[C journaled](changes []api.ObjectChange, commands []C) [][]C {
+	type write struct {
+		command C
+		index   int
+	}
+	type match struct {
+		write
+		change, edit int
+	}
+	var matches []match
+	out := make([][]C, len(changes))
+	for i, c := range changes {
+		out[i] = make([]C, len(c.Policies)+len(c.Modes))
+		for _, command := range commands {
+			if !MayBePlugin(c.Who) || !command.entry().IsNear(c.Time) {
+				continue
+			}
+			writes := command.entry().Writes()
+			for j, seen := range c.Policies {
+				if k := slices.IndexFunc(writes, func(w api.PolicyText) bool { return isEdit(w, seen) }); k >= 0 {
+					matches = append(matches, match{write{command, k}, i, j})
+				}
+			}
+			for j, seen := range c.Modes {
+				if k := slices.Index(command.entry().Modes, seen); k >= 0 {
+					matches = append(matches, match{write{command, len(writes) + k}, i, len(c.Policies) + j})
+				}
+			}
+		}
+	}
+
+	slices.SortStableFunc(matches, func(a, b match) int {
+		return cmp.Compare(a.command.entry().distance(changes[a.change].Time), b.command.entry().distance(changes[b.change].Time))
+	})
+	var none C
+	used := map[write]bool{}
+	for _, m := range matches {
+		if !used[m.write] && out[m.change][m.edit] == none {
+			used[m.write], out[m.change][m.edit] = true, m.command
+		}
+	}
+	return out
+}
+
+// MayBePlugin reports whether a list of field managers has one of the plugin. A deletion has no manager.
+func MayBePlugin(managers string) bool {
+	names := strings.FieldsFunc(managers, func(r rune) bool { return r == ' ' || r == ',' })
+	return len(names) == 0 || slices.Contains(names, PluginManager) || slices.Contains(names, LastingManager)
+}
+
+// isEdit reports whether the edit in an entry is the one that a daemon saw.
+func isEdit(written api.PolicyText, seen api.PolicyEdit) bool {
+	switch {
+	case written.PolicyName != seen.PolicyName || (written.After == "") != seen.Removed:
+		return false
+	case seen.Before == "" || seen.Before == OmittedText:
+		return (written.Before == "") == (seen.Before == "")
+	}
+	return SameVersion(written.Before, seen.Before)
+}
+
+// SameVersion reports whether two texts of one policy have the same content. An empty text means that it does not exist.
+func SameVersion(a, b string) bool {
+	if a == b || a == "" || b == "" {
+		return a == b
+	}
+	var x, y struct {
+		APIVersion string
+		Metadata   struct{ Labels, Annotations map[string]string }
+		Spec       map[string]any
+	}
+	if yaml.Unmarshal([]byte(a), &x) != nil || yaml.Unmarshal([]byte(b), &y) != nil {
+		return false
+	}
+	delete(x.Metadata.Annotations, ChangeCause)
+	delete(y.Metadata.Annotations, ChangeCause)
+	return x.APIVersion == y.APIVersion && maps.EqualFunc(x.Spec, y.Spec, reflect.DeepEqual) &&
+		maps.Equal(x.Metadata.Labels, y.Metadata.Labels) && maps.Equal(x.Metadata.Annotations, y.Metadata.Annotations)
+}
