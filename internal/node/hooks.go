@@ -110,8 +110,8 @@ func (n *Node) connectChanges() {
 	n.Unprotected.Connect(unprotected.Hooks{
 		Alerts: n.Alerting.OfKind, CloseAlert: n.Alerting.Close, Synced: n.Kubernetes.Synced, Journal: n.Kubernetes.Journal,
 		Terminating: n.Kubernetes.Terminating,
-		Changes: func(ctx context.Context) []api.ObjectChange {
-			return n.Kubernetes.AgreeOnNumbers(n.Kubernetes.ObjectHistory(ctx)).Changes
+		Changes: func(ctx context.Context) api.ObjectHistory {
+			return n.Kubernetes.AgreeOnNumbers(n.Kubernetes.ObjectHistory(ctx))
 		},
 	})
 

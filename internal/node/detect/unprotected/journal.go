@@ -8,6 +8,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/policyhistory"
+	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/policytext"
 	"github.com/bulkhead-firewall/bulkhead/kube"
 	"github.com/bulkhead-firewall/bulkhead/policy"
@@ -31,19 +32,19 @@ func (w *Watcher) journalOf(ctx context.Context, read journals, namespace string
 	return read[namespace]
 }
 
-// isDeletedByPlugin reports whether the last command that wrote a policy has just deleted it. After an earlier deletion,
-// another tool may have created the policy again.
-func (w *Watcher) isDeletedByPlugin(ctx context.Context, read journals, name api.PolicyName, since time.Time) (deleted bool) {
-	for _, namespace := range []string{policyhistory.CentralJournal, name.Namespace} {
+// commandsSince returns the commands that may have written to some namespaces after a Unix time.
+func (w *Watcher) commandsSince(ctx context.Context, namespaces []string, since uint64) (out []*policyhistory.Entry) {
+	ctx, cancel := context.WithTimeout(ctx, journalWait)
+	defer cancel()
+	read := journals{}
+	for _, namespace := range ordered.Union(namespaces, []string{policyhistory.CentralJournal}) {
 		for _, e := range w.journalOf(ctx, read, namespace) {
-			for _, edit := range e.Writes() {
-				if edit.PolicyName == name && !e.Declined && !e.Time.Before(since) {
-					since, deleted = e.Time, edit.After == ""
-				}
+			if e.IsValidIn(namespace) && e.Time.Unix() > int64(since) {
+				out = append(out, &e)
 			}
 		}
 	}
-	return deleted
+	return out
 }
 
 // declaredByPlugin returns the parts that commands of the plugin have taken from a service since its record was made. A

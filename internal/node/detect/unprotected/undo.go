@@ -8,6 +8,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/policyhistory"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/advice"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
@@ -28,60 +29,74 @@ func (w *Watcher) undoing(ctx context.Context, l loss) []advice.Advice {
 	}
 	began := slices.MinFunc(l.findings, func(a, b finding) int { return a.began.Compare(b.began) }).began
 
-	var undone edits
+	var undone, settled edits // the edits that the advice reverts, and those that must stay or need no undo
 	var permissions, causes []advice.Advice
-	read := journals{}
-	for _, c := range w.hooks.Changes(ctx) {
+	later := newRewind(l.state.Policies.Set)
+	for _, c := range w.changesOf(ctx, l) {
 		// A policy that only allows may be deleted shortly before the one that isolates. Without it, calls would break.
-		if c.Time.Before(began.Add(-sameCause)) {
-			continue
+		if c.time.Before(began.Add(-sameCause)) {
+			break
 		}
-		part, namespaces, others := l.split(c)
-		if len(namespaces) == 0 {
-			continue
-		}
-		isSettled := w.isSettled(ctx, read, part, undone, c.Time)
-		undone.policies, undone.modes = append(undone.policies, part.policies...), append(undone.modes, part.modes...)
-		if isSettled {
+		settled.add(c.byCommands)
+		later.keep(c.byCommands)
+		restored, inEffect := c.byTools.where(func(_ int, w write) bool { return later.isRestored(w) })
+		settled.add(restored)
+		part, namespaces, others := l.split(inEffect)
+		_, open := part.where(func(_ int, w write) bool { return later.isReplaced(w) })
+		if len(open.policies)+len(open.modes) == 0 {
+			later.keep(c.byTools)
 			continue
 		}
 
-		undo := command.Undo(c.Number)
+		undo, reverted, kept := command.Undo(c.number), c.byTools, edits{}
 		if len(others) > 0 {
 			if len(namespaces) > 1 || namespaces[0] == "" || others[namespaces[0]] {
 				return nil
 			}
 			undo = undo.In(namespaces[0])
+			reverted, kept = c.byTools.where(func(_ int, w write) bool { return w.Namespace == namespaces[0] })
 		}
-		step := advice.Advice{Command: undo.String(), Purpose: advice.Undo, Change: c.Number}
-		if slices.ContainsFunc(l.findings, func(f finding) bool { return f.isCausedBy(part) }) {
+		if !later.revert(reverted) {
+			return nil
+		}
+		later.keep(kept)
+		undone.add(open)
+
+		step := advice.Advice{Command: undo.String(), Purpose: advice.Undo, Change: c.number}
+		if slices.ContainsFunc(l.findings, func(f finding) bool { return f.isCausedBy(open) }) {
 			causes = append(causes, step)
 		} else {
 			permissions = append(permissions, step)
 		}
 	}
 
-	for _, f := range l.findings {
-		if slices.ContainsFunc(f.causes, func(c cause) bool { return !c.overlaps(undone) }) {
-			return nil
-		}
+	remains := func(c cause) bool { return !c.overlaps(undone) && !c.overlaps(settled) }
+	if slices.ContainsFunc(l.findings, func(f finding) bool { return !f.isCausedBy(undone) || slices.ContainsFunc(f.causes, remains) }) {
+		return nil
 	}
 	return append(permissions, causes...)
 }
 
-// isSettled reports whether a change shortly before a loss must not be undone: a later change has repeated its edits, or a
-// command has made them.
-func (w *Watcher) isSettled(ctx context.Context, read journals, c, later edits, at time.Time) bool {
-	for _, e := range c.policies {
-		repeatsIt := func(o api.PolicyEdit) bool { return o.PolicyName == e.PolicyName && o.Removed }
-		if !e.Removed {
-			return false
-		}
-		if !slices.ContainsFunc(later.policies, repeatsIt) && !w.isDeletedByPlugin(ctx, read, e.PolicyName, at.Add(-sameCause)) {
-			return false
-		}
+// attributed is a change of objects. The undo of its number reverts only the edits of other tools.
+type attributed struct {
+	number              uint64
+	time                time.Time
+	byCommands, byTools edits
+}
+
+// changesOf returns the changes that can be undone, newest first. It divides their edits as the plugin does for an undo.
+func (w *Watcher) changesOf(ctx context.Context, l loss) (out []attributed) {
+	var namespaces []string
+	for _, f := range l.findings {
+		namespaces = append(namespaces, f.Namespace)
 	}
-	return !slices.ContainsFunc(c.modes, func(e api.ModeEdit) bool { return !slices.Contains(later.modes, e) })
+	h := w.hooks.Changes(ctx)
+	for i, commands := range policyhistory.CausesOf(h.Changes, w.commandsSince(ctx, namespaces, h.Since)) {
+		c := h.Changes[i]
+		byCommands, byTools := edits{c.Policies, c.Modes}.where(func(j int, _ write) bool { return commands[j] != nil })
+		out = append(out, attributed{c.Number, c.Time, byCommands, byTools})
+	}
+	return out
 }
 
 // needsUndo is false for a service that has lost only its mode, to a value that was written. Its author may be a controller
@@ -104,6 +119,23 @@ type edits struct {
 	modes    []api.ModeEdit
 }
 
+func (e *edits) add(more edits) {
+	e.policies, e.modes = append(e.policies, more.policies...), append(e.modes, more.modes...)
+}
+
+// where divides edits by a condition.
+func (e edits) where(matches func(int, write) bool) (yes, no edits) {
+	side := map[bool]*edits{true: &yes, false: &no}
+	for i, w := range e.writes() {
+		if to := side[matches(i, w)]; i < len(e.policies) {
+			to.policies = append(to.policies, e.policies[i])
+		} else {
+			to.modes = append(to.modes, e.modes[i-len(e.policies)])
+		}
+	}
+	return yes, no
+}
+
 func (e edits) overlaps(other edits) bool {
 	return slices.ContainsFunc(e.policies, func(x api.PolicyEdit) bool { return slices.Contains(other.policies, x) }) ||
 		slices.ContainsFunc(e.modes, func(x api.ModeEdit) bool { return slices.Contains(other.modes, x) })
@@ -114,9 +146,9 @@ func (f finding) isCausedBy(e edits) bool {
 }
 
 // split returns the edits of a change that are a part of the loss, their namespaces, and those of the other edits.
-func (l loss) split(c api.ObjectChange) (part edits, namespaces []string, others map[string]bool) {
+func (l loss) split(c edits) (part edits, namespaces []string, others map[string]bool) {
 	own, others := map[string]bool{}, map[string]bool{}
-	for _, e := range c.Policies {
+	for _, e := range c.policies {
 		before := setOf(api.PolicyText{PolicyName: e.PolicyName}, e.Before)
 		applies := func(x *identity.Workload) bool { return len(before.Applying(x)) > 0 }
 		restricts := func(x *identity.Workload) bool { return applies(x) && l.state.Enforces(x) }
@@ -136,7 +168,7 @@ func (l loss) split(c api.ObjectChange) (part edits, namespaces []string, others
 		}
 	}
 
-	for _, e := range c.Modes {
+	for _, e := range c.modes {
 		isPart := slices.ContainsFunc(l.findings, func(f finding) bool {
 			return f.Namespace == e.Namespace && f.now.mode != policy.Enforce && f.isCausedBy(edits{modes: []api.ModeEdit{e}})
 		})

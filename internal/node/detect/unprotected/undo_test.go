@@ -1,6 +1,7 @@
 package unprotected_test
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -8,6 +9,18 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/model/policyhistory"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
+
+// command is like object, for a command of the plugin. It then lets five seconds pass.
+func (r *rig) command(name, spec string) {
+	r.object(name, spec)
+	seen := r.changes[0].Policies[len(r.changes[0].Policies)-1]
+	written := api.PolicyText{PolicyName: seen.PolicyName, Before: seen.Before}
+	if !seen.Removed {
+		written.After = r.Desired.Snapshot().Policies.Set.Find(policy.Key(seen.PolicyName)).Text
+	}
+	r.journal = slices.Insert(r.journal, 0, policyhistory.Entry{Time: r.now, Policies: []api.PolicyText{written}})
+	r.pass(5 * time.Second)
+}
 
 func TestUndoRestoresTheLossAndNothingElse(t *testing.T) {
 	const (
@@ -32,12 +45,61 @@ func TestUndoRestoresTheLossAndNothingElse(t *testing.T) {
 			r.object("shop/closed", "")
 		}, "restore it: bulkhead undo 3;"},
 		{"a command has deleted a permission before", func(r *rig) {
-			name := api.PolicyName{Kind: policy.KindPolicy, Namespace: "shop", Name: "db"}
-			r.journal = []policyhistory.Entry{{Time: r.now, Policies: []api.PolicyText{{PolicyName: name}}}}
+			r.command("shop/db", "")
+			r.object("shop/closed", "")
+		}, "restore it: bulkhead undo 3;"},
+		{"a command has deleted a permission, and its undo has restored it", func(r *rig) {
+			r.command("shop/db", "")
+			r.command("shop/db", webToDB)
+			r.label("shop", nil)
+		}, "restore it: bulkhead undo 4;"},
+		{"another tool repeats a deletion that a command has made and undone", func(r *rig) {
+			r.command("shop/db", "")
+			r.command("shop/db", webToDB)
 			r.object("shop/db", "")
 			r.pass(5 * time.Second)
 			r.object("shop/closed", "")
-		}, "restore it: bulkhead undo 3;"},
+		}, "restore it: bulkhead undo 4 && bulkhead undo 5;"},
+		{"the command was before a restart of the daemon", func(r *rig) {
+			r.command("shop/db", "")
+			r.command("shop/db", webToDB)
+			r.changes, r.since = nil, uint64(r.now.Unix())-1
+			r.object("shop/db", "")
+			r.pass(5 * time.Second)
+			r.object("shop/closed", "")
+		}, "restore it: bulkhead undo 1 && bulkhead undo 2;"},
+		{"a command has written to the same change", func(r *rig) {
+			r.object("shop/closed", "")
+			r.command("shop/backup", ofJob+", priority: 5")
+		}, "restore it: bulkhead undo 2;"},
+		{"a command has replaced a deleted permission", func(r *rig) {
+			r.object("shop/db", "")
+			r.pass(5 * time.Second)
+			r.command("shop/db", webToDB+", priority: 5")
+			r.label("shop", nil)
+		}, "restore it: bulkhead undo 4;"},
+		{"a command has replaced one of the deleted policies", func(r *rig) {
+			r.object("shop/db", "")
+			r.object("shop/closed", "")
+			r.pass(5 * time.Second)
+			r.command("shop/db", webToDB+", priority: 5")
+		}, "or write new ones: bulkhead protect shop/web;"},
+		{"a command has restored one of the deleted policies", func(r *rig) {
+			r.object("shop/db", "")
+			r.object("shop/closed", "")
+			r.pass(5 * time.Second)
+			r.command("shop/db", webToDB)
+		}, "restore it: bulkhead undo 2;"},
+		{"the deleted policy is created again for another service", func(r *rig) {
+			r.object("shop/closed", "")
+			r.pass(5 * time.Second)
+			r.object("shop/closed", ofJob)
+		}, "write policies for them: bulkhead protect shop/web;"},
+		{"the removed label gets a third value", func(r *rig) {
+			r.label("shop", nil)
+			r.pass(5 * time.Second)
+			r.label("shop", map[string]string{"": "alert"})
+		}, "restore it: bulkhead mode shop/db enforce && bulkhead mode shop/web enforce;"},
 		{"the label was removed and set again before", func(r *rig) {
 			r.label("shop", nil)
 			r.pass(3 * time.Second)

@@ -8,7 +8,7 @@
 //   - record.go has the last known protection, and track.go follows the changes of the state;
 //   - journal.go recognizes the commands of the kubectl plugin, which reach a daemon like the writes of any other tool;
 //   - findings.go decides which differences are reported, episodes.go groups them into alerts, and text.go words those;
-//   - undo.go finds the changes whose undo restores a loss.
+//   - undo.go finds the changes whose undo restores a loss, and rewind.go decides whether they can still be undone.
 package unprotected
 
 import (
@@ -73,8 +73,8 @@ type Hooks struct {
 	Synced func() bool
 	// Terminating reports whether the pod of a workload is being deleted.
 	Terminating func(*identity.Workload) bool
-	// Changes returns the changes of objects that can be undone, newest first, with numbers that are valid on all nodes.
-	Changes func(context.Context) []api.ObjectChange
+	// Changes returns the changes of objects that can be undone, with numbers that are valid on all nodes.
+	Changes func(context.Context) api.ObjectHistory
 	// Journal returns the plugin's entries in a namespace.
 	Journal func(ctx context.Context, namespace string) ([]policyhistory.Entry, error)
 }

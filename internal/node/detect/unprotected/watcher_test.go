@@ -41,6 +41,7 @@ type rig struct {
 	alerts  []alert.Alert
 	journal []policyhistory.Entry
 	changes []api.ObjectChange // newest first
+	since   uint64             // of the object history
 	deleted string             // the namespace whose pods are terminating
 	others  []string           // the other members of the cluster
 	ledger  *ledger.Ledger     // nil without a cluster
@@ -96,11 +97,19 @@ func (r *rig) start() {
 	r.watcher = unprotected.New(e, r.Desired)
 	r.watcher.Connect(unprotected.Hooks{
 		Alerts: func(alert.Kind) []alert.Alert { return r.alerts }, CloseAlert: r.ack, Synced: func() bool { return true },
-		Journal:     func(context.Context, string) ([]policyhistory.Entry, error) { return r.journal, nil },
-		Changes:     func(context.Context) []api.ObjectChange { return r.changes },
+		Journal:     r.readJournal,
+		Changes:     func(context.Context) api.ObjectHistory { return api.ObjectHistory{Since: r.since, Changes: r.changes} },
 		Terminating: func(w *identity.Workload) bool { return w.Namespace == r.deleted },
 	})
 	r.watcher.Restore()
+}
+
+// readJournal returns the central journal. Teams have none.
+func (r *rig) readJournal(_ context.Context, namespace string) ([]policyhistory.Entry, error) {
+	if namespace != policyhistory.CentralJournal {
+		return nil, nil
+	}
+	return r.journal, nil
 }
 
 // stop lets the Watcher store its records.

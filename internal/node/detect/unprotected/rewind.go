@@ -1,0 +1,76 @@
+package unprotected
+
+import (
+	"cmp"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/policyhistory"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// write is the edit of a policy or of a mode. The name of a mode has no kind.
+type write struct {
+	api.PolicyName
+	before  string
+	mode    string // the new one
+	removed bool   // only a policy
+}
+
+// writes returns the edits of policies, and then those of modes.
+func (e edits) writes() (out []write) {
+	for _, p := range e.policies {
+		out = append(out, write{PolicyName: p.PolicyName, before: p.Before, removed: p.Removed})
+	}
+	for _, m := range e.modes {
+		out = append(out, write{PolicyName: api.PolicyName{Namespace: m.Namespace, Name: m.Service}, before: m.Before, mode: m.Mode})
+	}
+	return out
+}
+
+// rewind follows changes from the newest to the oldest. An undo is refused if it conflicts with a later edit, so each change
+// is compared with the result of the advice for the later ones.
+type rewind struct {
+	current *policy.Set
+	values  map[api.PolicyName]string // of the policies and modes that later changes have edited, after that advice
+	pinned  map[api.PolicyName]bool   // one of those edits stays
+}
+
+func newRewind(current *policy.Set) rewind {
+	return rewind{current, map[api.PolicyName]string{}, map[api.PolicyName]bool{}}
+}
+
+// isRestored reports whether a later edit, or its undo, leads to the value before a write.
+func (r rewind) isRestored(w write) bool {
+	value, edited := r.values[w.PolicyName]
+	return edited && policyhistory.SameVersion(value, w.before)
+}
+
+// isReplaced reports whether a deleted policy was created again.
+func (r rewind) isReplaced(w write) bool {
+	_, edited := r.values[w.PolicyName]
+	return edited && w.removed
+}
+
+// keep notes edits that the advice does not revert.
+func (r rewind) keep(e edits) {
+	for _, w := range e.writes() {
+		if _, edited := r.values[w.PolicyName]; !edited {
+			r.values[w.PolicyName] = w.mode
+			if p := cmp.Or(r.current.Find(policy.Key(w.PolicyName)), r.current.FindShadow(policy.Key(w.PolicyName))); p != nil {
+				r.values[w.PolicyName] = p.Text
+			}
+		}
+		r.pinned[w.PolicyName] = true
+	}
+}
+
+// revert notes edits that the advice reverts. It reports false if one of them may conflict with a later edit.
+func (r rewind) revert(e edits) bool {
+	for _, w := range e.writes() {
+		if !r.isRestored(w) && (r.pinned[w.PolicyName] || r.isReplaced(w)) {
+			return false
+		}
+		r.values[w.PolicyName] = w.before
+	}
+	return true
+}
