@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
@@ -72,13 +73,20 @@ func WithKept(h api.ObjectHistory, kept []api.ObjectChange) api.ObjectHistory {
 	isFirstSight := func(c api.ObjectChange) bool {
 		return c.Late && !slices.ContainsFunc(c.Policies, func(e api.PolicyEdit) bool { return e.Before != "" })
 	}
+	var firstSight time.Time
 	for len(own) > 0 && isFirstSight(own[len(own)-1]) {
-		own = own[:len(own)-1]
+		firstSight, own = own[len(own)-1].Time, own[:len(own)-1]
 	}
 	if n := len(own); n > 0 {
 		first = own[n-1].Number
 	}
-	if i := slices.IndexFunc(kept, func(c api.ObjectChange) bool { return c.Number < first }); i >= 0 {
+
+	// The numbers of changes in quick succession run ahead of the clock, from which a new node takes its first one.
+	precedes := func(c api.ObjectChange) bool {
+		isLower := func(o api.ObjectChange) bool { return o.Number <= c.Number }
+		return c.Number < first || c.Time.Before(firstSight) && !slices.ContainsFunc(own, isLower) && !slices.ContainsFunc(h.Changes, isLower)
+	}
+	if i := slices.IndexFunc(kept, precedes); i >= 0 {
 		h.Earlier = slices.Concat(own, kept[i:])
 	}
 	return h

@@ -3,15 +3,17 @@ package policyhistory
 import (
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 )
 
 func TestWithKept(t *testing.T) {
 	found := func(number uint64, before string) api.ObjectChange {
-		return api.ObjectChange{Number: number, Late: true, Policies: []api.PolicyEdit{{Before: before}}}
+		return api.ObjectChange{Number: number, Time: time.Unix(int64(number), 0), Late: true, Policies: []api.PolicyEdit{{Before: before}}}
 	}
 	kept := []api.ObjectChange{{Number: 20}, {Number: 10}}
+	ahead := []api.ObjectChange{{Number: 40, Time: time.Unix(40, 0)}, {Number: 33, Time: time.Unix(30, 0)}, {Number: 32, Time: time.Unix(29, 0)}}
 
 	for _, tt := range []struct {
 		name      string
@@ -21,6 +23,7 @@ func TestWithKept(t *testing.T) {
 		{"a new node", []api.ObjectChange{found(30, "")}, kept, []uint64{20, 10}},
 		{"a start in two steps", []api.ObjectChange{found(31, ""), found(30, "")}, kept, []uint64{20, 10}},
 		{"an edit during a restart", []api.ObjectChange{found(31, "text"), found(30, "")}, kept, []uint64{31, 20, 10}},
+		{"numbers ahead of the clock", []api.ObjectChange{found(31, "")}, slices.Concat(ahead, kept), []uint64{33, 32, 20, 10}},
 		{"the first node", []api.ObjectChange{found(31, ""), found(30, "")}, nil, []uint64{31, 30}},
 	} {
 		var got []uint64
