@@ -63,6 +63,18 @@ func TestEachWriteExplainsOneEdit(t *testing.T) {
 	}
 }
 
+func TestChangeBeforeARestartIsEarlierWhateverItsNumber(t *testing.T) {
+	edit := []api.PolicyEdit{{PolicyName: api.PolicyName{Name: "db"}}}
+	h := join(api.ObjectHistory{
+		Since:   100,
+		Changes: []api.ObjectChange{{Number: 101, Policies: edit}},
+		Earlier: []api.ObjectChange{{Number: 102, Policies: edit}},
+	}, nil)
+	if followed := h.only(isFollowed).Changes; h.changes[0].Number != 101 || len(followed) != 1 || followed[0].Number != 101 {
+		t.Errorf("the newest change is %d, and the followed ones are %+v; want only 101", h.changes[0].Number, followed)
+	}
+}
+
 // wantPolicyHistory requires the numbers of the newest rows, and returns those rows.
 func (c *cluster) wantPolicyHistory(want ...uint64) []api.Generation {
 	c.t.Helper()

@@ -28,12 +28,20 @@ type joinedChange struct {
 	api.ObjectChange
 	command *cause   // nil for other tools
 	parts   []uint64 // the daemon's numbers, oldest first
+
+	age      int  // how many of the daemon's changes follow its last part
+	followed bool // the daemon has seen all edits since its first part
 }
 
 func (b *Cluster) joinedObjectHistory(ctx context.Context) (*joinedObjectHistory, error) {
 	seen, err := b.daemon.ObjectHistory(ctx)
+	return join(seen, b.commandsFor(ctx, slices.Concat(seen.Changes, seen.Earlier))), err
+}
+
+// join keeps the daemon's order. Its numbers do not show that: they can run ahead of the clock, and fall back at a restart.
+func join(seen api.ObjectHistory, commands []*cause) *joinedObjectHistory {
 	all := slices.Concat(seen.Changes, seen.Earlier)
-	h := &joinedObjectHistory{seen: seen, commands: b.commandsFor(ctx, all)}
+	h := &joinedObjectHistory{seen: seen, commands: commands}
 
 	byNumber := map[uint64]*joinedChange{}
 	for i, causes := range slices.Backward(policyhistory.CausesOf(all, h.commands)) {
@@ -43,17 +51,18 @@ func (b *Cluster) joinedObjectHistory(ctx context.Context) (*joinedObjectHistory
 				first.Number = by.Number
 			}
 			if byNumber[first.Number] == nil {
-				byNumber[first.Number] = &joinedChange{ObjectChange: first, command: by}
+				byNumber[first.Number] = &joinedChange{ObjectChange: first, command: by, followed: i < len(seen.Changes)}
 				h.changes = append(h.changes, byNumber[first.Number])
 			}
 			byNumber[first.Number].add(all[i], j)
+			byNumber[first.Number].age = i
 		}
 	}
 
 	slices.SortFunc(h.changes, func(a, b *joinedChange) int {
-		return cmp.Or(cmp.Compare(slices.Max(b.parts), slices.Max(a.parts)), cmp.Compare(b.Number, a.Number))
+		return cmp.Or(cmp.Compare(a.age, b.age), cmp.Compare(b.Number, a.Number))
 	})
-	return h, err
+	return h
 }
 
 // add takes an edit of a part, by its index in the result of [policyhistory.CausesOf].
@@ -71,8 +80,7 @@ func (c *joinedChange) add(part api.ObjectChange, edit int) {
 	}
 }
 
-// isFollowed reports whether the daemon has seen all edits since the start of a change.
-func (h *joinedObjectHistory) isFollowed(c *joinedChange) bool { return c.parts[0] > h.seen.Since }
+func isFollowed(c *joinedChange) bool { return c.followed }
 
 // only returns the changes that satisfy a condition.
 func (h *joinedObjectHistory) only(wanted func(*joinedChange) bool) api.ObjectHistory {
@@ -118,7 +126,7 @@ func (h *joinedObjectHistory) after(n uint64) (api.ObjectHistory, error) {
 		later = later[:end]
 	}
 
-	if n/entriesPerSecond < h.seen.Since || slices.ContainsFunc(later, func(c *joinedChange) bool { return !h.isFollowed(c) }) {
+	if n/entriesPerSecond < h.seen.Since || slices.ContainsFunc(later, func(c *joinedChange) bool { return !c.followed }) {
 		return api.ObjectHistory{}, api.Errorf(api.NotFound, "the daemon has not followed all changes since change %s; "+
 			"undo the later ones, or apply the earlier manifests", command.ChangeName(n))
 	}

@@ -113,7 +113,7 @@ func (b *Cluster) planRollback(ctx context.Context, r api.ApplyRequest) (*plan, 
 	var second uint64 // of the state to restore, in Unix time
 	switch {
 	case !numbered:
-		changes = h.only(h.isFollowed)
+		changes = h.only(isFollowed)
 	case *to >= policyhistory.FirstEntry:
 		if changes, err = h.after(*to); err != nil {
 			return nil, err

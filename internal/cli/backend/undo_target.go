@@ -132,7 +132,7 @@ func (b *Cluster) observedTarget(ctx context.Context, h *joinedObjectHistory, n 
 		return nil, api.Errorf(api.NotFound, "change %d cannot be undone, because the daemon has not followed all changes since; "+
 			"apply the earlier manifests", n)
 	}
-	entries, err := b.observedSince(ctx, h.only(h.isFollowed), n)
+	entries, err := b.observedSince(ctx, h.only(isFollowed), n)
 	if err != nil {
 		return nil, err
 	}
