@@ -56,30 +56,34 @@ func editIDs(c api.ObjectChange) (ids []editID) {
 }
 
 // AgreeOnNumbers returns an object history with the numbers that any node has listed, and publishes those that are new.
-// Since divides the numbers between its two lists, so that equal edits before and after a restart do not share one.
+// No earlier change gets the number of a current one, even if their edits are equal.
 func (k *API) AgreeOnNumbers(h api.ObjectHistory) api.ObjectHistory {
-	h.Changes = agreeOnNumbers(k.objectHistory.listed, h.Changes, h.Since, math.MaxUint64)
-	h.Earlier = agreeOnNumbers(k.objectHistory.listed, h.Earlier, 0, h.Since)
+	h.Changes = agreeOnNumbers(k.objectHistory.listed, h.Changes, h.Since, api.ObjectHistory{Since: math.MaxUint64})
+	h.Earlier = agreeOnNumbers(k.objectHistory.listed, h.Earlier, 0, h)
 	return h
 }
 
-// agreeOnNumbers takes and returns changes, newest first. It adopts and publishes only numbers above since, up to last.
-func agreeOnNumbers(table *ledger.Table[listedChange], changes []api.ObjectChange, since, last uint64) []api.ObjectChange {
+// agreeOnNumbers takes and returns changes, newest first, whose numbers exceed since. It avoids the numbers of a later
+// history, and publishes none that this may still need.
+func agreeOnNumbers(table *ledger.Table[listedChange], changes []api.ObjectChange, since uint64, later api.ObjectHistory) []api.ObjectChange {
 	if table == nil || len(changes) == 0 {
 		return changes
 	}
 	listed := map[uint64]listedChange{}
 	for key, c := range table.All() {
-		if number, err := strconv.ParseUint(key, 10, 64); err == nil && number > since && number <= last {
+		if number, err := strconv.ParseUint(key, 10, 64); err == nil && number > since {
 			listed[number] = c
 		}
+	}
+	for _, c := range later.Changes {
+		listed[c.Number] = listedChange{Edits: []editID{0}} // it is in use, and matches no edit
 	}
 
 	changes = renumber(changes, listed)
 	for _, c := range changes[:min(len(changes), maxObjectChanges)] {
 		known := listed[c.Number]
 		added := slices.DeleteFunc(editIDs(c), func(id editID) bool { return slices.Contains(known.Edits, id) })
-		if !c.Late && c.Number <= last && len(added) > 0 {
+		if !c.Late && c.Number <= later.Since && len(added) > 0 {
 			table.Add(strconv.FormatUint(c.Number, 10), listedChange{Time: cmp.Or(known.Time, c.Time), Edits: added})
 		}
 	}

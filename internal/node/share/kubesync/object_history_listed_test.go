@@ -65,7 +65,7 @@ func TestListedNumbersHoldOnAllNodes(t *testing.T) {
 			list := func(own string) string {
 				changes := parseChanges(own)
 				started := changes[len(changes)-1].Number - 5
-				return formatChanges(agreeOnNumbers(table, changes, started, math.MaxUint64))
+				return formatChanges(agreeOnNumbers(table, changes, started, api.ObjectHistory{Since: math.MaxUint64}))
 			}
 
 			for _, step := range [][2]string{{c.first, c.first}, {c.second, c.want}, {c.first, c.first}, {c.second, c.want}} {
@@ -77,16 +77,22 @@ func TestListedNumbersHoldOnAllNodes(t *testing.T) {
 	}
 }
 
-func TestEqualEditsKeepTheirNumbersAcrossARestart(t *testing.T) {
-	e := envtest.New(t, func() time.Time { return time.Unix(400, 0) })
-	k := &API{}
-	k.objectHistory.listed = ledger.Register(ledger.New(e.Store, e.Hub, e.Log, e.Now), "numbers", listedRules)
-	const earlier, later = "100:web 101:db 102:dns", "110:web 111:cache"
+func TestNumbersAcrossARestart(t *testing.T) {
+	for _, c := range []struct{ name, listed, earlier, later, want string }{
+		{"equal edits", "", "100:web 101:db 102:dns", "110:web 111:cache", "100:web 101:db 102:dns 110:web 111:cache"},
+		{"a listed number is ahead of the clock", "107:web", "106:web", "110:db", "107:web 110:db"},
+		{"a number is used again", "", "105:web 106:db", "106:dns", "105:web 107:db 106:dns"},
+	} {
+		e := envtest.New(t, func() time.Time { return time.Unix(400, 0) })
+		k := &API{}
+		k.objectHistory.listed = ledger.Register(ledger.New(e.Store, e.Hub, e.Log, e.Now), "numbers", listedRules)
+		k.AgreeOnNumbers(api.ObjectHistory{Changes: parseChanges(c.listed)})
 
-	for range 2 { // the second call reads the numbers that the first has published
-		h := k.AgreeOnNumbers(api.ObjectHistory{Since: 105, Changes: parseChanges(later), Earlier: parseChanges(earlier)})
-		if got := [2]string{formatChanges(h.Earlier), formatChanges(h.Changes)}; got != [2]string{earlier, later} {
-			t.Fatalf("got %q, want %q and %q", got, earlier, later)
+		for range 2 { // the second call reads the numbers that the first has published
+			h := k.AgreeOnNumbers(api.ObjectHistory{Since: 105, Changes: parseChanges(c.later), Earlier: parseChanges(c.earlier)})
+			if got := formatChanges(slices.Concat(h.Changes, h.Earlier)); got != c.want {
+				t.Errorf("%s: got %q, want %q", c.name, got, c.want)
+			}
 		}
 	}
 }
