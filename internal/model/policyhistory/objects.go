@@ -47,7 +47,7 @@ func OfObjects(h api.ObjectHistory, namespace string) Log {
 
 // WithRecorded sets Earlier from the recorded changes, which are given oldest first.
 func WithRecorded(h api.ObjectHistory, recorded []api.RecordedChange) api.ObjectHistory {
-	for _, r := range slices.Backward(recorded) {
+	for _, r := range slices.Backward(withoutRediscovered(recorded)) {
 		listed := slices.ContainsFunc(h.Changes, func(c api.ObjectChange) bool { return c.Number == r.Number })
 		if r.Cause != state.SourceKubernetes || listed {
 			continue
@@ -62,6 +62,25 @@ func WithRecorded(h api.ObjectHistory, recorded []api.RecordedChange) api.Object
 		c.Policies, c.Modes = append(c.Policies, edits.Policies...), append(c.Modes, edits.Modes...)
 	}
 	return h
+}
+
+// withoutRediscovered omits the late edits whose result was already recorded. A daemon that is killed before it has stored its
+// copy of the objects finds the last edits again at its next start.
+func withoutRediscovered(recorded []api.RecordedChange) (out []api.RecordedChange) {
+	latest := map[api.RecordedEdit]api.RecordedEdit{}
+	for _, r := range recorded {
+		count := len(r.Edits)
+		r.Edits = slices.DeleteFunc(slices.Clone(r.Edits), func(e api.RecordedEdit) bool {
+			object := api.RecordedEdit{Kind: e.Kind, Namespace: e.Namespace, Name: e.Name, Shadow: e.Shadow}
+			previous, known := latest[object]
+			latest[object] = e
+			return r.Late && known && !previous.Partial && !e.Partial && previous.After == e.After
+		})
+		if len(r.Edits) > 0 || count == 0 {
+			out = append(out, r)
+		}
+	}
+	return out
 }
 
 // WithKept continues Earlier with the changes that other nodes have seen before this node's first. They are given newest first.

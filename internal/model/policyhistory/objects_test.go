@@ -52,3 +52,19 @@ func TestRecordedPromotionIsOneEdit(t *testing.T) {
 		}
 	}
 }
+
+func TestRediscoveredEditIsNoChange(t *testing.T) {
+	edit := func(number uint64, late bool, before, after string) api.RecordedChange {
+		edits := []api.RecordedEdit{{Name: "db", What: "changed", Before: before, After: after}}
+		return api.RecordedChange{Number: number, Cause: "kubernetes", Late: late, Edits: edits}
+	}
+	recorded := []api.RecordedChange{edit(10, false, "a", "b"), edit(11, false, "b", "c"), edit(12, true, "a", "c"), edit(20, true, "c", "d")}
+
+	var got []uint64
+	for _, c := range WithRecorded(api.ObjectHistory{}, recorded).Earlier {
+		got = append(got, c.Number)
+	}
+	if want := []uint64{20, 11, 10}; !slices.Equal(got, want) {
+		t.Errorf("got %v, want %v", got, want)
+	}
+}
