@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/policyhistory"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -108,6 +109,15 @@ func TestUndoRestoresTheLossAndNothingElse(t *testing.T) {
 			r.label("shop", nil)
 		}, "restore it: bulkhead undo 4;"},
 		{"the policy of a stopped job is deleted too", func(r *rig) {
+			r.object("shop/backup", "")
+			r.object("shop/db", "")
+			r.object("shop/closed", "")
+		}, "restore it: bulkhead undo 2;"},
+		{"the policy of a pod that has not started is deleted too", func(r *rig) {
+			r.Index.Upsert(identity.Workload{
+				ID: "shop/backup", Namespace: "shop", Name: "backup-1", Source: identity.SourceKube,
+				Labels: identity.Labels{"app": "backup"}, Service: identity.Service{Namespace: "shop", Name: "backup"},
+			})
 			r.object("shop/backup", "")
 			r.object("shop/db", "")
 			r.object("shop/closed", "")
