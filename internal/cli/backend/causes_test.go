@@ -58,8 +58,20 @@ func TestEachWriteExplainsOneEdit(t *testing.T) {
 		seen(2*time.Minute, fieldManager, false),
 		seen(4*time.Minute, "", true),
 	}
-	if got, want := slices.Concat(causesOf(changes, []*cause{deletion})...), []*cause{nil, nil, nil, deletion}; !slices.Equal(got, want) {
+	if got, want := slices.Concat(policyhistory.CausesOf(changes, []*cause{deletion})...), []*cause{nil, nil, nil, deletion}; !slices.Equal(got, want) {
 		t.Errorf("got %v, want %v", got, want)
+	}
+}
+
+func TestChangeBeforeARestartIsEarlierWhateverItsNumber(t *testing.T) {
+	edit := []api.PolicyEdit{{PolicyName: api.PolicyName{Name: "db"}}}
+	h := join(api.ObjectHistory{
+		Since:   100,
+		Changes: []api.ObjectChange{{Number: 101, Policies: edit}},
+		Earlier: []api.ObjectChange{{Number: 102, Policies: edit}},
+	}, nil)
+	if followed := h.only(isFollowed).Changes; h.changes[0].Number != 101 || len(followed) != 1 || followed[0].Number != 101 {
+		t.Errorf("the newest change is %d, and the followed ones are %+v; want only 101", h.changes[0].Number, followed)
 	}
 }
 

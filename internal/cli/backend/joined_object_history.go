@@ -28,35 +28,44 @@ type joinedChange struct {
 	api.ObjectChange
 	command *cause   // nil for other tools
 	parts   []uint64 // the daemon's numbers, oldest first
+
+	age      int  // how many of the daemon's changes follow its last part
+	followed bool // the daemon has seen all edits since its first part
 }
 
 func (b *Cluster) joinedObjectHistory(ctx context.Context) (*joinedObjectHistory, error) {
 	seen, err := b.daemon.ObjectHistory(ctx)
+	return join(seen, b.commandsFor(ctx, slices.Concat(seen.Changes, seen.Earlier))), err
+}
+
+// join keeps the daemon's order. Its numbers do not show that: they can run ahead of the clock, and fall back at a restart.
+func join(seen api.ObjectHistory, commands []*cause) *joinedObjectHistory {
 	all := slices.Concat(seen.Changes, seen.Earlier)
-	h := &joinedObjectHistory{seen: seen, commands: b.commandsFor(ctx, all)}
+	h := &joinedObjectHistory{seen: seen, commands: commands}
 
 	byNumber := map[uint64]*joinedChange{}
-	for i, causes := range slices.Backward(causesOf(all, h.commands)) {
+	for i, causes := range slices.Backward(policyhistory.CausesOf(all, h.commands)) {
 		for j, by := range causes {
 			first := api.ObjectChange{Number: all[i].Number, Time: all[i].Time, Who: all[i].Who, Late: all[i].Late}
 			if by != nil {
 				first.Number = by.Number
 			}
 			if byNumber[first.Number] == nil {
-				byNumber[first.Number] = &joinedChange{ObjectChange: first, command: by}
+				byNumber[first.Number] = &joinedChange{ObjectChange: first, command: by, followed: i < len(seen.Changes)}
 				h.changes = append(h.changes, byNumber[first.Number])
 			}
 			byNumber[first.Number].add(all[i], j)
+			byNumber[first.Number].age = i
 		}
 	}
 
 	slices.SortFunc(h.changes, func(a, b *joinedChange) int {
-		return cmp.Or(cmp.Compare(slices.Max(b.parts), slices.Max(a.parts)), cmp.Compare(b.Number, a.Number))
+		return cmp.Or(cmp.Compare(a.age, b.age), cmp.Compare(b.Number, a.Number))
 	})
-	return h, err
+	return h
 }
 
-// add takes an edit of a part, by its index in the result of [causesOf].
+// add takes an edit of a part, by its index in the result of [policyhistory.CausesOf].
 func (c *joinedChange) add(part api.ObjectChange, edit int) {
 	c.parts = slices.Compact(append(c.parts, part.Number))
 	if edit >= len(part.Policies) {
@@ -71,8 +80,7 @@ func (c *joinedChange) add(part api.ObjectChange, edit int) {
 	}
 }
 
-// isFollowed reports whether the daemon has seen all edits since the start of a change.
-func (h *joinedObjectHistory) isFollowed(c *joinedChange) bool { return c.parts[0] > h.seen.Since }
+func isFollowed(c *joinedChange) bool { return c.followed }
 
 // only returns the changes that satisfy a condition.
 func (h *joinedObjectHistory) only(wanted func(*joinedChange) bool) api.ObjectHistory {
@@ -118,7 +126,7 @@ func (h *joinedObjectHistory) after(n uint64) (api.ObjectHistory, error) {
 		later = later[:end]
 	}
 
-	if n/entriesPerSecond < h.seen.Since || slices.ContainsFunc(later, func(c *joinedChange) bool { return !h.isFollowed(c) }) {
+	if n/entriesPerSecond < h.seen.Since || slices.ContainsFunc(later, func(c *joinedChange) bool { return !c.followed }) {
 		return api.ObjectHistory{}, api.Errorf(api.NotFound, "the daemon has not followed all changes since change %s; "+
 			"undo the later ones, or apply the earlier manifests", command.ChangeName(n))
 	}
@@ -159,7 +167,7 @@ func (b *Cluster) joinRecords(ctx context.Context, page *api.Records) {
 	}
 	numbers := map[rowKey]uint64{}
 	for node, list := range rows {
-		for i, causes := range causesOf(seen[node], commands) {
+		for i, causes := range policyhistory.CausesOf(seen[node], commands) {
 			r := list[i]
 			if j := slices.IndexFunc(commands, func(c *cause) bool { return c.made(r.Number, r.Time) }); j >= 0 {
 				causes = commands[j : j+1]

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
@@ -46,7 +47,7 @@ func OfObjects(h api.ObjectHistory, namespace string) Log {
 
 // WithRecorded sets Earlier from the recorded changes, which are given oldest first.
 func WithRecorded(h api.ObjectHistory, recorded []api.RecordedChange) api.ObjectHistory {
-	for _, r := range slices.Backward(recorded) {
+	for _, r := range slices.Backward(withoutRediscovered(recorded)) {
 		listed := slices.ContainsFunc(h.Changes, func(c api.ObjectChange) bool { return c.Number == r.Number })
 		if r.Cause != state.SourceKubernetes || listed {
 			continue
@@ -63,6 +64,25 @@ func WithRecorded(h api.ObjectHistory, recorded []api.RecordedChange) api.Object
 	return h
 }
 
+// withoutRediscovered omits the late edits whose result was already recorded. A daemon that is killed before it has stored its
+// copy of the objects finds the last edits again at its next start.
+func withoutRediscovered(recorded []api.RecordedChange) (out []api.RecordedChange) {
+	latest := map[api.RecordedEdit]api.RecordedEdit{}
+	for _, r := range recorded {
+		count := len(r.Edits)
+		r.Edits = slices.DeleteFunc(slices.Clone(r.Edits), func(e api.RecordedEdit) bool {
+			object := api.RecordedEdit{Kind: e.Kind, Namespace: e.Namespace, Name: e.Name, Shadow: e.Shadow}
+			previous, known := latest[object]
+			latest[object] = e
+			return r.Late && known && !previous.Partial && !e.Partial && previous.After == e.After
+		})
+		if len(r.Edits) > 0 || count == 0 {
+			out = append(out, r)
+		}
+	}
+	return out
+}
+
 // WithKept continues Earlier with the changes that other nodes have seen before this node's first. They are given newest first.
 func WithKept(h api.ObjectHistory, kept []api.ObjectChange) api.ObjectHistory {
 	own, first := h.Earlier, h.Since+1
@@ -72,13 +92,20 @@ func WithKept(h api.ObjectHistory, kept []api.ObjectChange) api.ObjectHistory {
 	isFirstSight := func(c api.ObjectChange) bool {
 		return c.Late && !slices.ContainsFunc(c.Policies, func(e api.PolicyEdit) bool { return e.Before != "" })
 	}
+	var firstSight time.Time
 	for len(own) > 0 && isFirstSight(own[len(own)-1]) {
-		own = own[:len(own)-1]
+		firstSight, own = own[len(own)-1].Time, own[:len(own)-1]
 	}
 	if n := len(own); n > 0 {
 		first = own[n-1].Number
 	}
-	if i := slices.IndexFunc(kept, func(c api.ObjectChange) bool { return c.Number < first }); i >= 0 {
+
+	// The numbers of changes in quick succession run ahead of the clock, from which a new node takes its first one.
+	precedes := func(c api.ObjectChange) bool {
+		isLower := func(o api.ObjectChange) bool { return o.Number <= c.Number }
+		return c.Number < first || c.Time.Before(firstSight) && !slices.ContainsFunc(own, isLower) && !slices.ContainsFunc(h.Changes, isLower)
+	}
+	if i := slices.IndexFunc(kept, precedes); i >= 0 {
 		h.Earlier = slices.Concat(own, kept[i:])
 	}
 	return h

@@ -3,15 +3,17 @@ package policyhistory
 import (
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 )
 
 func TestWithKept(t *testing.T) {
 	found := func(number uint64, before string) api.ObjectChange {
-		return api.ObjectChange{Number: number, Late: true, Policies: []api.PolicyEdit{{Before: before}}}
+		return api.ObjectChange{Number: number, Time: time.Unix(int64(number), 0), Late: true, Policies: []api.PolicyEdit{{Before: before}}}
 	}
 	kept := []api.ObjectChange{{Number: 20}, {Number: 10}}
+	ahead := []api.ObjectChange{{Number: 40, Time: time.Unix(40, 0)}, {Number: 33, Time: time.Unix(30, 0)}, {Number: 32, Time: time.Unix(29, 0)}}
 
 	for _, tt := range []struct {
 		name      string
@@ -21,6 +23,7 @@ func TestWithKept(t *testing.T) {
 		{"a new node", []api.ObjectChange{found(30, "")}, kept, []uint64{20, 10}},
 		{"a start in two steps", []api.ObjectChange{found(31, ""), found(30, "")}, kept, []uint64{20, 10}},
 		{"an edit during a restart", []api.ObjectChange{found(31, "text"), found(30, "")}, kept, []uint64{31, 20, 10}},
+		{"numbers ahead of the clock", []api.ObjectChange{found(31, "")}, slices.Concat(ahead, kept), []uint64{33, 32, 20, 10}},
 		{"the first node", []api.ObjectChange{found(31, ""), found(30, "")}, nil, []uint64{31, 30}},
 	} {
 		var got []uint64
@@ -47,5 +50,21 @@ func TestRecordedPromotionIsOneEdit(t *testing.T) {
 		if got := ObjectChangeOf(api.RecordedChange{Edits: edits}).Policies; !slices.Equal(got, want) {
 			t.Errorf("%+v: got %+v, want %+v", edits, got, want)
 		}
+	}
+}
+
+func TestRediscoveredEditIsNoChange(t *testing.T) {
+	edit := func(number uint64, late bool, before, after string) api.RecordedChange {
+		edits := []api.RecordedEdit{{Name: "db", What: "changed", Before: before, After: after}}
+		return api.RecordedChange{Number: number, Cause: "kubernetes", Late: late, Edits: edits}
+	}
+	recorded := []api.RecordedChange{edit(10, false, "a", "b"), edit(11, false, "b", "c"), edit(12, true, "a", "c"), edit(20, true, "c", "d")}
+
+	var got []uint64
+	for _, c := range WithRecorded(api.ObjectHistory{}, recorded).Earlier {
+		got = append(got, c.Number)
+	}
+	if want := []uint64{20, 11, 10}; !slices.Equal(got, want) {
+		t.Errorf("got %v, want %v", got, want)
 	}
 }
