@@ -18,7 +18,7 @@ var corrections = []*correction{
 	},
 	{
 		since: "v0.9.0", commands: "`allow`",
-		result: "For an alert about a lookup, it allows the port of a recorded call to that name. It assumes TCP/443 only if there is none.",
+		result: "For an alert about a lookup, it allows the port of a learned call to that name. It assumes TCP/443 only if there is none.",
 	},
 	{
 		since: "v0.9.0", commands: "`protect`",

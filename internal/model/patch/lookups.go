@@ -75,13 +75,14 @@ func (b *Builder) decideLookup(client *identity.Workload, name string) {
 }
 
 // CallAfterLookup returns the call to allow together with a lookup, and notes where its port comes from. That is the likely
-// call if it was recorded, or else the client's latest call to the name. Only without one is the port an assumption.
+// call if it was learned, or else the client's latest learned call to the name. Only without one is the port an assumption.
+// A call that was blocked or is held does not count, because a compromised client could choose its port.
 func (b *Builder) CallAfterLookup(likely command.Call) command.Call {
 	var seen *flow.Edge
 	for i := range b.source.Edges {
 		e := &b.source.Edges[i]
 		isToName := e.Server.Kind == identity.World && e.Server.Name == likely.Server && e.Client.String() == likely.Client
-		if !isToName || e.Last.IsZero() || e.Refused() || !e.Protocol.HasPorts() { // a declared call has no time
+		if !isToName || !e.Allowed() || !e.Protocol.HasPorts() {
 			continue
 		}
 		if e.Protocol.String() == likely.Protocol && e.Port == likely.Port {
@@ -96,12 +97,12 @@ func (b *Builder) CallAfterLookup(likely command.Call) command.Call {
 	other := likely.Shown(b.words().Name)
 	other.UnknownPort = true
 	if seen == nil {
-		b.Notef("a lookup shows no port, and no recorded call to %s supplies one, so %d is assumed; for another: %s",
+		b.Notef("a lookup shows no port, and no learned call to %s supplies one, so %d is assumed; for another: %s",
 			likely.Server, likely.Port, command.Allow(other))
 		return likely
 	}
 	call := command.Call{Client: likely.Client, Server: likely.Server, Protocol: seen.Protocol.String(), Port: seen.Port}
-	b.Notef("a lookup shows no port, so %s is taken from a recorded call to %s; for another: %s",
+	b.Notef("a lookup shows no port, so %s is taken from a learned call to %s; for another: %s",
 		flow.PortName(seen.Protocol, seen.Port), call.Server, command.Allow(other))
 	return call
 }

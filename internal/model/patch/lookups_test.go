@@ -295,7 +295,7 @@ func TestFormerResolverNeedsNoRule(t *testing.T) {
 func TestCallAfterLookup(t *testing.T) {
 	now := time.Now()
 	edge := func(client, name string, port uint16, age time.Duration) flow.Edge {
-		return flow.Edge{Last: now.Add(-age), Key: flow.Key{
+		return flow.Edge{Last: now.Add(-age), AtClient: flow.Tally{Allowed: 1}, Key: flow.Key{
 			Client:   flow.End{Kind: identity.Pod, Service: identity.Service{Namespace: "shop", Name: client}},
 			Server:   flow.End{Kind: identity.World, Name: name},
 			Protocol: identity.TCP,
@@ -304,6 +304,8 @@ func TestCallAfterLookup(t *testing.T) {
 	}
 	refused := edge("web", "a.example", 22, 0)
 	refused.Decision.At = now
+	blocked, held := edge("web", "a.example", 23, 0), edge("web", "a.example", 24, 0)
+	blocked.AtClient, held.Held = flow.Tally{Denied: 1}, "new"
 
 	for name, tt := range map[string]struct {
 		edges []flow.Edge
@@ -311,7 +313,7 @@ func TestCallAfterLookup(t *testing.T) {
 		note  string
 	}{
 		"no call":      {nil, 443, "443 is assumed; for another: bulkhead allow shop/web a.example TCP/PORT"},
-		"other calls":  {[]flow.Edge{edge("db", "a.example", 81, 0), edge("web", "b.example", 82, 0), refused}, 443, "443 is assumed"},
+		"other calls":  {[]flow.Edge{edge("db", "a.example", 81, 0), edge("web", "b.example", 82, 0), refused, blocked, held}, 443, "443 is assumed"},
 		"latest call":  {[]flow.Edge{edge("web", "a.example", 81, time.Hour), edge("web", "a.example", 8443, 0)}, 8443, "TCP/8443 is taken from"},
 		"443 was seen": {[]flow.Edge{edge("web", "a.example", 443, time.Hour), edge("web", "a.example", 81, 0)}, 443, "TCP/443 is taken from"},
 	} {
