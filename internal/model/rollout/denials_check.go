@@ -20,25 +20,37 @@ type denialCheck struct {
 	remark    string // for the reason beside the advice
 }
 
+// maxDenialChecks limits the requests for one plan. Further denials are advised untried, and report their own obstacles.
+const maxDenialChecks = 32
+
 // denialChecks has the results so far, because each is a request to the daemon.
 type denialChecks map[advice.Call]denialCheck
 
-// checkDenials checks the denials that the rows and blockers of the report advise. Of the rows that are not shown, which a
-// scan can make many, it checks only the calls to names. Policy denies the others already, so no obstacle is left.
+// checkDenials checks the denials that the blockers and rows of the report advise, the most prominent first. Of the rows that
+// are not shown, which a scan can make many, it checks only the calls to names. Policy denies the others already, so no
+// obstacle is left.
 func (r *Run) checkDenials(ctx context.Context) {
-	checked, shown := denialChecks{}, FirstDenials(r.Report.Denials)
-	for i := range r.Report.Denials {
-		d := &r.Report.Denials[i]
-		if slices.Contains(d.Names, d.Server) || slices.ContainsFunc(shown, func(o Denial) bool { return SameEdge(o.Edge, d.Edge) }) {
-			d.Reason += r.checkDenial(ctx, checked, &d.Remedies)
-		}
-	}
+	checked := denialChecks{}
 	for _, s := range r.Report.Services {
 		for _, list := range [][]Blocker{s.Blockers, s.Narrowing} {
 			for i := range list {
 				list[i].Reason += r.checkDenial(ctx, checked, &list[i].Remedies)
 			}
 		}
+	}
+
+	var hidden []*Denial
+	shown := FirstDenials(r.Report.Denials)
+	for i := range r.Report.Denials {
+		switch d := &r.Report.Denials[i]; {
+		case slices.ContainsFunc(shown, func(o Denial) bool { return SameEdge(o.Edge, d.Edge) }):
+			d.Reason += r.checkDenial(ctx, checked, &d.Remedies)
+		case slices.Contains(d.Names, d.Server):
+			hidden = append(hidden, d)
+		}
+	}
+	for _, d := range hidden {
+		d.Reason += r.checkDenial(ctx, checked, &d.Remedies)
 	}
 }
 
@@ -53,7 +65,12 @@ func (r *Run) checkDenial(ctx context.Context, checked denialChecks, x *Remedies
 	e := api.Edge{Client: call.Client, Server: call.Server, Protocol: call.Protocol, Port: call.Port}
 	result, done := checked[call]
 	if !done {
-		result = r.tryDenial(ctx, e)
+		if len(checked) < maxDenialChecks {
+			result = r.tryDenial(ctx, e)
+		}
+		if !result.fails {
+			result.remark = r.sideEffects(ctx, e)
+		}
 		checked[call] = result
 	}
 
@@ -72,7 +89,7 @@ func (r *Run) checkDenial(ctx context.Context, checked denialChecks, x *Remedies
 func (r *Run) tryDenial(ctx context.Context, e api.Edge) denialCheck {
 	patch, err := r.denial(ctx, e, r.Opts.Out)
 	if err != nil || len(patch.Obstacles) == 0 {
-		return denialCheck{remark: r.sideEffects(ctx, e)}
+		return denialCheck{}
 	}
 
 	review := r.Facts.Review
