@@ -171,6 +171,8 @@ func TestNoAdviceToDenyNameUnderTemporaryBlock(t *testing.T) {
 	s.dialWithWaiver("pay.example", flow.ByTemporaryRule)
 	s.protect("", "", "bulkhead allow shop/api pay.example TCP/443", "would not reliably block it", "!bulkhead deny",
 		"bulkhead review refuse shop/api pay.example TCP/443")
-	s.command("review refuse shop/api pay.example TCP/443")
+	if out, err := s.execute("", strings.Fields("review refuse shop/api pay.example TCP/443")); err != nil || strings.Contains(out, "bulkhead deny") {
+		t.Errorf("the refusal: got %q, %v; want no advice to deny", out, err)
+	}
 	s.protect("", "", "!bulkhead allow shop/api pay.example")
 }
