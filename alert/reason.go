@@ -145,7 +145,7 @@ func (a *Alert) explainDenial(c *Case, k flow.Key) {
 	}
 	if c.ServerQuarantined { // the client's own denial outlasts the quarantine, so it still needs a decision
 		a.edge.AlsoQuarantined = true
-		a.Reason += "; " + a.Server.name() + " is also in quarantine"
+		a.Reason += "; " + a.Server.name() + " is also in quarantine, so a permission applies only after the lift"
 	}
 
 	// A Deny rule at the other end also defeats the command that allows the call.
