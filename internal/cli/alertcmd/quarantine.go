@@ -134,6 +134,9 @@ func (a *app) changeQuarantine(ctx context.Context, r api.QuarantineRequest, f q
 		return err
 	}
 	if f.dryRun {
+		for _, warning := range preview.Warnings {
+			a.Warn("%s", warning)
+		}
 		return cli.Render(a.Env, QuarantineResult{QuarantineResult: preview, DryRun: true, Advice: detachAdvice(preview)}, PrintQuarantine)
 	}
 	if a.PrintsText() {

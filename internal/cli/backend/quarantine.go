@@ -19,6 +19,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
 	"github.com/bulkhead-firewall/bulkhead/internal/restclient"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/kube"
 )
 
@@ -52,12 +53,12 @@ func (b *Cluster) quarantine(ctx context.Context, r api.QuarantineRequest) (api.
 	preview.NotFound = stillNotFound(preview, lifted)
 	fragile := b.replacementWarnings(ctx, r)
 	preview.Warnings = append(preview.Warnings, fragile...)
-	switch {
-	case err != nil || r.DryRun:
-		return preview, err
-	case b.IsTeam() && len(preview.NotFound) == len(preview.Quarantines):
+	if b.IsTeam() && len(preview.NotFound) > 0 {
 		preview.Warnings = append(preview.Warnings, "only administrators can see and lift the quarantines that are not stored in the Namespace")
-		return preview, nil
+	}
+	switch {
+	case err != nil || r.DryRun || b.IsTeam() && len(preview.NotFound) == len(preview.Quarantines):
+		return preview, err
 	case b.IsTeam():
 		preview.Warnings = append(preview.Warnings, "it is stored in the Namespace, but only administrators can see whether the nodes have applied it")
 		return preview, nil
@@ -151,7 +152,13 @@ func (b *Cluster) previewAsTeam(ctx context.Context, r api.QuarantineRequest) (_
 			services = append(services, o.Service)
 		}
 		out.Quarantines = append(out.Quarantines, o.Row())
-		if r.Lift { // a team can lift only the orders of its Namespace, which are read later
+		if !r.Lift {
+			continue
+		}
+		if !slices.Contains(r.Services, o.Service) && b.hasServiceQuarantine(ctx, o) {
+			problem := fmt.Sprintf("its Namespace has a quarantine of %s; to lift it: kubectl %s", o.Service, command.Release(o.Service))
+			out.Workloads = append(out.Workloads, api.QuarantinedWorkload{Name: o.String(), Service: o.Service, Problem: problem})
+		} else { // a team can lift only the orders of its Namespace, which are read later
 			out.NotFound = append(out.NotFound, o.String())
 		}
 	}
@@ -169,6 +176,14 @@ func (b *Cluster) previewAsTeam(ctx context.Context, r api.QuarantineRequest) (_
 		}
 	}
 	return r, out, err
+}
+
+// hasServiceQuarantine reports whether an order is for a pod whose Namespace has a quarantine of its whole service.
+func (b *Cluster) hasServiceQuarantine(ctx context.Context, pod state.QuarantineOrder) bool {
+	list, _, _ := b.annotatedQuarantines(ctx, pod.Namespace) // the write reports a failure
+	return pod.Kind == api.QuarantineOfWorkload && slices.ContainsFunc(list, func(o state.QuarantineOrder) bool {
+		return o.Kind == api.QuarantineOfService && o.Includes(pod)
+	})
 }
 
 // servicesIn returns the services of a namespace, or none if they are unknown.

@@ -18,6 +18,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/model/resolve"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
+	"github.com/bulkhead-firewall/bulkhead/internal/rules/effect"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/permit"
 	"github.com/bulkhead-firewall/bulkhead/internal/servicegraph"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
@@ -128,7 +129,11 @@ func (n *namespace) withImposedIsolation() (*state.State, error) {
 // checkOthers reports the recorded calls for which policies outside the namespace defeat the patch. It returns the
 // permissions that the patch gains by preceding a Deny rule of those policies, which the writer cannot see.
 func (n *namespace) checkOthers(b *patch.Builder, r *api.PatchRequest) (gains []api.PermissionChange) {
-	before, after := n.evaluator(b.Writer.Set), n.evaluator(b.Writer.Result())
+	comparedAt := n.now
+	if r.Until.IsZero() { // a lasting permission is a gain over a temporary one
+		comparedAt = effect.Forever
+	}
+	before, after := n.evaluator(b.Writer.Set.At(comparedAt)), n.evaluator(b.Writer.Result().At(n.now))
 	covered := b.Covered()
 
 	for _, key := range n.keys() {
@@ -177,7 +182,7 @@ func (n *namespace) checkOthers(b *patch.Builder, r *api.PatchRequest) (gains []
 // evaluator returns a function that decides an edge regardless of modes: by a set of own policies alone, and together with
 // all other policies.
 func (n *namespace) evaluator(set *policy.Set) func(*servicegraph.Edge) (own, all policy.Decision, known bool) {
-	s := n.state.WithSet(set.At(n.now))
+	s := n.state.WithSet(set)
 	alone, combined := s.World(), n.worldWith(s, lastingSides)
 	alone.Outcome, combined.Outcome = regardlessOfModes, regardlessOfModes
 

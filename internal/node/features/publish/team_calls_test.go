@@ -284,3 +284,43 @@ func TestTeamFollowsThePriorityOfAGlobalPolicy(t *testing.T) {
 		}
 	}
 }
+
+func TestTeamSeesThatAPermissionBecomesLasting(t *testing.T) {
+	c := newCluster(t)
+	c.pod("shop/web")
+	c.applyPolicies("apiVersion: bulkhead.dev/v1alpha1\nkind: GlobalPolicy\nmetadata: {name: global}\n" +
+		"spec: {namespaceSelector: {}, podSelector: {}, isolate: false, priority: 2000, egress: [{action: Deny, to: [{ipBlock: {cidr: 203.0.113.0/24}}]}]}\n")
+	c.connect("shop/web", "203.0.113.77", 443, policy.Deny)
+	calls := []api.Call{{Connection: api.Connection{Client: "shop/web", Server: "203.0.113.77", Port: 443}}}
+
+	for _, until := range []time.Time{time.Now().Add(time.Hour), {}} {
+		c.publish()
+		p, err := c.team("shop").Patch(t.Context(), api.PatchRequest{Calls: calls, Until: until})
+		if err != nil || len(p.Effect.Changes) != 1 || p.Effect.Changes[0].Temporary == until.IsZero() {
+			t.Errorf("until %v: got %+v, %v; want one gain", until, p.Effect, err)
+		}
+		for _, e := range p.Edits {
+			c.applyPolicies(e.After)
+		}
+	}
+}
+
+func TestTeamIsToldWhatALiftLeaves(t *testing.T) {
+	c := newCluster(t)
+	c.runShop()
+	c.publish()
+	team := c.team("shop")
+	_, err := team.Quarantine(t.Context(), api.QuarantineRequest{Services: []string{"shop/web"}})
+	c.check(err)
+	r, err := team.Quarantine(t.Context(), api.QuarantineRequest{Workloads: []string{"shop/web-1"}, Lift: true})
+	if err != nil || len(r.NotFound) > 0 || len(r.Workloads) != 1 || !strings.HasSuffix(r.Workloads[0].Problem, "quarantine shop/web --lift") {
+		t.Errorf("a pod of a quarantined service: got %+v, %v; want the command that lifts the service", r, err)
+	}
+
+	for _, dryRun := range []bool{true, false} {
+		r, err = team.Quarantine(t.Context(), api.QuarantineRequest{Services: []string{"shop/db"}, Lift: true, DryRun: dryRun})
+		if err != nil || len(r.NotFound) != 1 || len(r.Warnings) != 1 {
+			t.Errorf("a service without an order, dry run %t: got %+v, %v; want a warning about those of the daemons", dryRun, r, err)
+		}
+	}
+}
