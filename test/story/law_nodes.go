@@ -51,7 +51,8 @@ func (p *player) expectNewServiceAlert() {
 // that run before.
 func (p *player) acrossReplacement(verb, node string, happen func(t *turn)) {
 	if p.keepsCalling {
-		p.repeatCalls() // what those calls teach is no effect of the replacement
+		p.repeatCalls() // what those calls teach, and their alerts, are no effect of the replacement
+		time.Sleep(nodeAlertDelay)
 	}
 	time.Sleep(time.Until(p.alertsDue)) // nor is an alert about an earlier step
 	addsSecond := len(p.hosts) == 1

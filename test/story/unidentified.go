@@ -18,6 +18,9 @@ func (p *player) meetUnidentified(args []string) {
 	if s == nil || len(s.pods) == 0 || s.shares != nil || p.partitioned {
 		return
 	}
+	if p.ownNetwork { // the pods would look for the address on the engine's bridge, and never reply
+		return
+	}
 	source := netip.MustParseAddr(fmt.Sprintf(p.zone.family.pods, s.host.number, unusedSlot))
 	p.outside.ip("addr replace " + source.String() + " dev lo")
 	x := call{source.String(), s.id, dataPort}
