@@ -51,6 +51,11 @@ func (r rewind) isReplaced(w write) bool {
 	return edited && w.removed
 }
 
+// losesReplacement reports whether a deleted policy was created again, and the advice reverts that creation.
+func (r rewind) losesReplacement(w write) bool {
+	return r.isReplaced(w) && r.values[w.PolicyName] == "" && !r.pinned[w.PolicyName]
+}
+
 // keep notes edits that the advice does not revert.
 func (r rewind) keep(e edits) {
 	for _, w := range e.writes() {

@@ -42,6 +42,9 @@ func (w *Watcher) undoing(ctx context.Context, l loss) []advice.Advice {
 		restored, inEffect := c.byTools.where(func(_ int, w write) bool { return later.isRestored(w) })
 		settled.add(restored)
 		part, namespaces, others := l.split(inEffect)
+		if slices.ContainsFunc(part.writes(), later.losesReplacement) {
+			return nil // the policy could return only after that undo, and its calls would be blocked until then
+		}
 		_, open := part.where(func(_ int, w write) bool { return later.isReplaced(w) })
 		if len(open.policies)+len(open.modes) == 0 {
 			later.keep(c.byTools)

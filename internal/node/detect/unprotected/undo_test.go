@@ -28,6 +28,7 @@ func TestUndoRestoresTheLossAndNothingElse(t *testing.T) {
 		closed   = "podSelector: {}, policyTypes: [Ingress]"
 		webToDB  = "podSelector: {matchLabels: {app: db}}, policyTypes: [Ingress], ingress: [{from: [{podSelector: {matchLabels: {app: web}}}]}]"
 		openPort = "podSelector: {}, policyTypes: [Ingress], ingress: [{ports: [{port: 80}]}]"
+		openDB   = "podSelector: {matchLabels: {app: db}}, policyTypes: [Ingress], ingress: [{}]"
 		ofJob    = "podSelector: {matchLabels: {app: backup}}, policyTypes: [Ingress]"
 	)
 	for _, tt := range []struct {
@@ -96,6 +97,11 @@ func TestUndoRestoresTheLossAndNothingElse(t *testing.T) {
 			r.pass(5 * time.Second)
 			r.object("shop/closed", ofJob)
 		}, "write policies for them: bulkhead protect shop/web;"},
+		{"a deleted permission is created again and allows everything", func(r *rig) {
+			r.object("shop/db", "")
+			r.pass(5 * time.Second)
+			r.object("shop/db", openDB)
+		}, "bulkhead protect shop/db;"},
 		{"the removed label gets a third value", func(r *rig) {
 			r.label("shop", nil)
 			r.pass(5 * time.Second)
