@@ -48,8 +48,7 @@ func OfObjects(h api.ObjectHistory, namespace string) Log {
 // WithRecorded sets Earlier from the recorded changes, which are given oldest first.
 func WithRecorded(h api.ObjectHistory, recorded []api.RecordedChange) api.ObjectHistory {
 	for _, r := range slices.Backward(withoutRediscovered(recorded)) {
-		listed := slices.ContainsFunc(h.Changes, func(c api.ObjectChange) bool { return c.Number == r.Number })
-		if r.Cause != state.SourceKubernetes || listed {
+		if slices.ContainsFunc(h.Changes, func(c api.ObjectChange) bool { return c.Number == r.Number }) {
 			continue
 		}
 		if n := len(h.Earlier); n == 0 || h.Earlier[n-1].Number != r.Number {
@@ -64,11 +63,14 @@ func WithRecorded(h api.ObjectHistory, recorded []api.RecordedChange) api.Object
 	return h
 }
 
-// withoutRediscovered omits the late edits whose result was already recorded. A daemon that is killed before it has stored its
-// copy of the objects finds the last edits again at its next start.
+// withoutRediscovered returns the changes of objects, without the late edits that were already recorded. A daemon that is
+// killed before it has stored its copy of the objects finds the last edits again at its next start.
 func withoutRediscovered(recorded []api.RecordedChange) (out []api.RecordedChange) {
 	latest := map[api.RecordedEdit]api.RecordedEdit{}
 	for _, r := range recorded {
+		if r.Cause != state.SourceKubernetes {
+			continue
+		}
 		count := len(r.Edits)
 		r.Edits = slices.DeleteFunc(slices.Clone(r.Edits), func(e api.RecordedEdit) bool {
 			object := api.RecordedEdit{Kind: e.Kind, Namespace: e.Namespace, Name: e.Name, Shadow: e.Shadow}

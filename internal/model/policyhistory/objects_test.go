@@ -68,3 +68,19 @@ func TestRediscoveredEditIsNoChange(t *testing.T) {
 		t.Errorf("got %v, want %v", got, want)
 	}
 }
+
+func TestLateEditIsListed(t *testing.T) {
+	row := func(number uint64, cause, what, before, after string) api.RecordedChange {
+		edits := []api.RecordedEdit{{Name: "db", What: what, Before: before, After: after}}
+		return api.RecordedChange{Number: number, Cause: cause, Late: number == 20, Edits: edits}
+	}
+	created := row(10, "kubernetes", "created", "", "a")
+
+	for name, recorded := range map[string][]api.RecordedChange{
+		"a deletion after a rule expired": {created, row(0, "expiry", "expired", "rule", ""), row(20, "kubernetes", "removed", "a", "")},
+	} {
+		if got := WithRecorded(api.ObjectHistory{}, recorded).Earlier; len(got) != 2 || got[0].Number != 20 {
+			t.Errorf("%s: got %+v, want the changes 20 and 10", name, got)
+		}
+	}
+}
