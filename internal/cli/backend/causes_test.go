@@ -75,6 +75,38 @@ func TestChangeBeforeARestartIsEarlierWhateverItsNumber(t *testing.T) {
 	}
 }
 
+// newRestartedCluster returns a cluster whose numbers fell back at a restart. Another tool created the policies a and b before
+// it, in the changes since+3 and since+4, and then c and d, in since+2 and since+5.
+func newRestartedCluster(t *testing.T) (c *cluster, since uint64) {
+	c = newCluster(t, dbPolicy("a", "api", ""), dbPolicy("b", "api", ""), dbPolicy("c", "api", ""), dbPolicy("d", "api", ""))
+	start := time.Now().Add(-time.Minute)
+	since = uint64(start.Unix())
+	created := func(name string, number uint64, second time.Duration) api.ObjectChange {
+		edit := api.PolicyEdit{PolicyName: api.PolicyName{Kind: "Policy", Namespace: "shop", Name: name}}
+		return api.ObjectChange{Number: since + number, Time: start.Add(second * time.Second), Who: "flux", Policies: []api.PolicyEdit{edit}}
+	}
+	c.objectHistory = &api.ObjectHistory{
+		Since:   since,
+		Changes: []api.ObjectChange{created("d", 5, 5), created("c", 2, 2)},
+		Earlier: []api.ObjectChange{created("b", 4, -1), created("a", 3, -2)},
+	}
+	return c, since
+}
+
+func TestRollbackDoesNotCrossARestart(t *testing.T) {
+	c, since := newRestartedCluster(t)
+	for _, to := range []uint64{since + 3, since + 4} {
+		_, err := c.client.Preview(t.Context(), api.ApplyRequest{Do: api.DoRollback, Generation: &to})
+		if err == nil || !strings.Contains(err.Error(), "has not followed all changes") {
+			t.Errorf("rollback to since+%d: got %v, want a refusal", to-since, err)
+		}
+	}
+
+	current := since + 2
+	c.apply(api.ApplyRequest{Do: api.DoRollback, Generation: &current})
+	c.awaitPolicies("a enforce kubernetes api", "b enforce kubernetes api", "c enforce kubernetes api")
+}
+
 // wantPolicyHistory requires the numbers of the newest rows, and returns those rows.
 func (c *cluster) wantPolicyHistory(want ...uint64) []api.Generation {
 	c.t.Helper()

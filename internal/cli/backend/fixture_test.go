@@ -30,6 +30,8 @@ type cluster struct {
 
 	otherNode api.Kubernetes // in the status
 	onStatus  func()         // if set, it is called before each status
+
+	objectHistory *api.ObjectHistory // if set, it replaces that of the node
 }
 
 // newCluster starts a cluster in which api and web have connected to db, in the namespace shop.
@@ -123,6 +125,9 @@ func (c *cluster) RoundTrip(r *http.Request) (*http.Response, error) {
 	case "POST " + api.PathRecords:
 		return serve(r, q.Records)
 	case "GET " + api.PathObjectHistory:
+		if c.objectHistory != nil {
+			return respond(*c.objectHistory, nil)
+		}
 		return respond(c.node.Kubernetes.ObjectHistory(r.Context()), nil)
 	}
 	return nil, api.Errorf(api.NotFound, "%s: not in this test", r.URL.Path)

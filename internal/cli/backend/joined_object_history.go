@@ -127,10 +127,23 @@ func (h *joinedObjectHistory) after(n uint64) (api.ObjectHistory, error) {
 	}
 
 	if n/entriesPerSecond < h.seen.Since || slices.ContainsFunc(later, func(c *joinedChange) bool { return !c.followed }) {
-		return api.ObjectHistory{}, api.Errorf(api.NotFound, "the daemon has not followed all changes since change %s; "+
-			"undo the later ones, or apply the earlier manifests", command.ChangeName(n))
+		return api.ObjectHistory{}, notFollowed(n)
 	}
 	return h.only(func(c *joinedChange) bool { return slices.Contains(later, c) }), nil
+}
+
+// overlapsEarlier reports whether a daemon's number is in the range of the current changes but cannot be placed among them,
+// because the numbers of earlier changes have run ahead of it.
+func (h *joinedObjectHistory) overlapsEarlier(n uint64) bool {
+	if n < h.seen.Since || slices.ContainsFunc(h.seen.Changes, func(c api.ObjectChange) bool { return c.Number == n }) {
+		return false
+	}
+	return slices.ContainsFunc(h.seen.Earlier, func(c api.ObjectChange) bool { return c.Number >= n && c.Number > h.seen.Since })
+}
+
+func notFollowed(n uint64) error {
+	return api.Errorf(api.NotFound, "the daemon has not followed all changes since change %s; "+
+		"undo the later ones, or apply the earlier manifests", command.ChangeName(n))
 }
 
 // records gives the changes in a page of the nodes' history the numbers and users of their commands.

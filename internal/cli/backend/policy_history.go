@@ -119,6 +119,8 @@ func (b *Cluster) planRollback(ctx context.Context, r api.ApplyRequest) (*plan, 
 			return nil, err
 		}
 		second, to = *to/entriesPerSecond, &changes.Since
+	case h.overlapsEarlier(*to):
+		return nil, notFollowed(*to)
 	default:
 		second = *to
 	}
