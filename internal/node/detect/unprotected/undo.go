@@ -154,7 +154,10 @@ func (l loss) split(c edits) (part edits, namespaces []string, others map[string
 	for _, e := range c.policies {
 		before := setOf(api.PolicyText{PolicyName: e.PolicyName}, e.Before)
 		applies := func(x *identity.Workload) bool { return len(before.Applying(x)) > 0 }
-		restricts := func(x *identity.Workload) bool { return state.Runs(x) && applies(x) && l.state.Enforces(x) }
+		hasFinding := slices.ContainsFunc(l.findings, func(f finding) bool { return f.Namespace == e.Namespace })
+		restricts := func(x *identity.Workload) bool {
+			return (state.Runs(x) || !hasFinding) && applies(x) && l.state.Enforces(x)
+		}
 		current := l.state.Policies.Set.Find(policy.Key(e.PolicyName))
 		isPart := slices.ContainsFunc(l.findings, func(f finding) bool {
 			concerns := slices.ContainsFunc(f.workloads, applies) || f.isOpenedBy(current)

@@ -23,6 +23,14 @@ func (r *rig) command(name, spec string) {
 	r.pass(5 * time.Second)
 }
 
+// pending adds a pod that has not started.
+func (r *rig) pending(namespace, app string) {
+	r.Index.Upsert(identity.Workload{
+		ID: namespace + "/" + app, Namespace: namespace, Name: app + "-1", Source: identity.SourceKube,
+		Labels: identity.Labels{"app": app}, Service: identity.Service{Namespace: namespace, Name: app},
+	})
+}
+
 func TestUndoRestoresTheLossAndNothingElse(t *testing.T) {
 	const (
 		closed   = "podSelector: {}, policyTypes: [Ingress]"
@@ -120,10 +128,7 @@ func TestUndoRestoresTheLossAndNothingElse(t *testing.T) {
 			r.object("shop/closed", "")
 		}, "restore it: bulkhead undo 2;"},
 		{"the policy of a pod that has not started is deleted too", func(r *rig) {
-			r.Index.Upsert(identity.Workload{
-				ID: "shop/backup", Namespace: "shop", Name: "backup-1", Source: identity.SourceKube,
-				Labels: identity.Labels{"app": "backup"}, Service: identity.Service{Namespace: "shop", Name: "backup"},
-			})
+			r.pending("shop", "backup")
 			r.object("shop/backup", "")
 			r.object("shop/db", "")
 			r.object("shop/closed", "")
@@ -135,6 +140,13 @@ func TestUndoRestoresTheLossAndNothingElse(t *testing.T) {
 			r.object("try/closed", "")
 			r.object("shop/closed", "")
 		}, "restore it: bulkhead undo 3;"},
+		{"the change also deletes the policy of a pending pod in another namespace", func(r *rig) {
+			r.object("ops/backup", ofJob)
+			r.pending("ops", "backup")
+			r.pass(time.Minute)
+			r.object("ops/backup", "")
+			r.label("shop", nil)
+		}, "restore it: bulkhead undo 3 -n shop;"},
 		{"the change also edits another namespace", func(r *rig) {
 			r.object("ops/closed", openPort)
 			r.label("shop", nil)
