@@ -107,6 +107,15 @@ func TestRollbackDoesNotCrossARestart(t *testing.T) {
 	c.awaitPolicies("a enforce kubernetes api", "b enforce kubernetes api", "c enforce kubernetes api")
 }
 
+func TestChangesAroundARestartCanBeShown(t *testing.T) {
+	c, since := newRestartedCluster(t)
+	for _, row := range c.wantPolicyHistory(since+5, since+2, since+4, since+3) {
+		if g, err := c.client.Generation(t.Context(), row.Number); err != nil || g.Number != row.Number {
+			t.Errorf("change %d: got %+v, %v", row.Number, g, err)
+		}
+	}
+}
+
 // wantPolicyHistory requires the numbers of the newest rows, and returns those rows.
 func (c *cluster) wantPolicyHistory(want ...uint64) []api.Generation {
 	c.t.Helper()

@@ -88,7 +88,10 @@ func (b *Cluster) objectChange(ctx context.Context, number uint64) ([]api.Genera
 		}
 		return []api.Generation{g}, err
 	}
-	g, err := policyhistory.OfObjects(h.only(isOfOtherTool), b.options.Scope()).Show(number)
+
+	// Show searches a list of descending numbers, but they can fall back at a restart.
+	isWanted := func(c *joinedChange) bool { return isOfOtherTool(c) && c.Number == number }
+	g, err := policyhistory.OfObjects(h.only(isWanted), b.options.Scope()).Show(number)
 	return []api.Generation{g}, err
 }
 
