@@ -113,6 +113,10 @@ func (n *Node) connectChanges() {
 		Changes: func(ctx context.Context) api.ObjectHistory {
 			return n.Kubernetes.AgreeOnNumbers(n.Kubernetes.ObjectHistory(ctx))
 		},
+		AllChanges: func(ctx context.Context) api.ObjectHistory {
+			h, _ := n.Query.ObjectHistory(ctx) // it logs a failure to read, and still returns the current changes
+			return h
+		},
 	})
 
 	n.Protection.Connect(func() state.Report {

@@ -32,14 +32,14 @@ func (w *Watcher) journalOf(ctx context.Context, read journals, namespace string
 	return read[namespace]
 }
 
-// commandsSince returns the commands that may have written to some namespaces after a Unix time.
-func (w *Watcher) commandsSince(ctx context.Context, namespaces []string, since uint64) (out []*policyhistory.Entry) {
+// commandsIn returns the commands that may have written to some namespaces.
+func (w *Watcher) commandsIn(ctx context.Context, namespaces []string) (out []*policyhistory.Entry) {
 	ctx, cancel := context.WithTimeout(ctx, journalWait)
 	defer cancel()
 	read := journals{}
 	for _, namespace := range ordered.Union(namespaces, []string{policyhistory.CentralJournal}) {
 		for _, e := range w.journalOf(ctx, read, namespace) {
-			if e.IsValidIn(namespace) && e.Time.Unix() > int64(since) {
+			if e.IsValidIn(namespace) {
 				out = append(out, &e)
 			}
 		}

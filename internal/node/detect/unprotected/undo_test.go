@@ -23,6 +23,11 @@ func (r *rig) command(name, spec string) {
 	r.pass(5 * time.Second)
 }
 
+// restartHistory begins the object history again, as a restart of the daemon does.
+func (r *rig) restartHistory() {
+	r.earlier, r.changes, r.since = r.changes, nil, uint64(r.now.Unix())-1
+}
+
 // pending adds a pod that has not started.
 func (r *rig) pending(namespace, app string) {
 	r.Index.Upsert(identity.Workload{
@@ -73,11 +78,18 @@ func TestUndoRestoresTheLossAndNothingElse(t *testing.T) {
 		{"the command was before a restart of the daemon", func(r *rig) {
 			r.command("shop/db", "")
 			r.command("shop/db", webToDB)
-			r.changes, r.since = nil, uint64(r.now.Unix())-1
+			r.restartHistory()
 			r.object("shop/db", "")
 			r.pass(5 * time.Second)
 			r.object("shop/closed", "")
 		}, "restore it: bulkhead undo 1 && bulkhead undo 2;"},
+		{"the command was after a restart, but the user's clock is behind", func(r *rig) {
+			r.restartHistory()
+			r.pass(5 * time.Second)
+			r.command("shop/db", "")
+			r.journal[0].Time = r.journal[0].Time.Add(-8 * time.Second)
+			r.object("shop/closed", "")
+		}, "restore it: bulkhead undo 2;"},
 		{"a command has written to the same change", func(r *rig) {
 			r.object("shop/closed", "")
 			r.command("shop/backup", ofJob+", priority: 5")

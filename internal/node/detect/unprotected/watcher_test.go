@@ -41,6 +41,7 @@ type rig struct {
 	alerts  []alert.Alert
 	journal []policyhistory.Entry
 	changes []api.ObjectChange // newest first
+	earlier []api.ObjectChange // before since
 	since   uint64             // of the object history
 	deleted string             // the namespace whose pods are terminating
 	others  []string           // the other members of the cluster
@@ -99,9 +100,14 @@ func (r *rig) start() {
 		Alerts: func(alert.Kind) []alert.Alert { return r.alerts }, CloseAlert: r.ack, Synced: func() bool { return true },
 		Journal:     r.readJournal,
 		Changes:     func(context.Context) api.ObjectHistory { return api.ObjectHistory{Since: r.since, Changes: r.changes} },
+		AllChanges:  r.allChanges,
 		Terminating: func(w *identity.Workload) bool { return w.Namespace == r.deleted },
 	})
 	r.watcher.Restore()
+}
+
+func (r *rig) allChanges(context.Context) api.ObjectHistory {
+	return api.ObjectHistory{Since: r.since, Changes: r.changes, Earlier: r.earlier}
 }
 
 // readJournal returns the central journal. Teams have none.
