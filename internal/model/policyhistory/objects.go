@@ -66,7 +66,11 @@ func WithRecorded(h api.ObjectHistory, recorded []api.RecordedChange) api.Object
 // withoutRediscovered returns the changes of objects, without the late edits that were already recorded. A daemon that is
 // killed before it has stored its copy of the objects finds the last edits again at its next start.
 func withoutRediscovered(recorded []api.RecordedChange) (out []api.RecordedChange) {
-	latest := map[api.RecordedEdit]api.RecordedEdit{}
+	type version struct {
+		object api.RecordedEdit
+		text   string
+	}
+	latest, versions := map[api.RecordedEdit]api.RecordedEdit{}, map[version]bool{}
 	for _, r := range recorded {
 		if r.Cause != state.SourceKubernetes {
 			continue
@@ -74,8 +78,9 @@ func withoutRediscovered(recorded []api.RecordedChange) (out []api.RecordedChang
 		count := len(r.Edits)
 		r.Edits = slices.DeleteFunc(slices.Clone(r.Edits), func(e api.RecordedEdit) bool {
 			object := api.RecordedEdit{Kind: e.Kind, Namespace: e.Namespace, Name: e.Name, Shadow: e.Shadow}
-			previous, known := latest[object]
+			previous, known := latest[object], versions[version{object, e.Before}] // an unknown one means that a row was lost
 			latest[object] = e
+			versions[version{object, e.Before}], versions[version{object, e.After}] = true, true
 			return r.Late && known && !previous.Partial && !e.Partial && previous.After == e.After
 		})
 		if len(r.Edits) > 0 || count == 0 {

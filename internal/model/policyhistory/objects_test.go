@@ -78,6 +78,7 @@ func TestLateEditIsListed(t *testing.T) {
 
 	for name, recorded := range map[string][]api.RecordedChange{
 		"a deletion after a rule expired": {created, row(0, "expiry", "expired", "rule", ""), row(20, "kubernetes", "removed", "a", "")},
+		"a revert after a lost row":       {created, row(20, "kubernetes", "changed", "b", "a")},
 	} {
 		if got := WithRecorded(api.ObjectHistory{}, recorded).Earlier; len(got) != 2 || got[0].Number != 20 {
 			t.Errorf("%s: got %+v, want the changes 20 and 10", name, got)
