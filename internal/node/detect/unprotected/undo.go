@@ -169,10 +169,16 @@ func (l loss) split(c edits) (part edits, namespaces []string, others map[string
 			return concerns && (e.Removed || f.isCausedBy(edits{policies: []api.PolicyEdit{e}}))
 		})
 
+		// A pod that has not started has no finding, but needs its policy when its protection returns.
+		isExposed := func(x *identity.Workload) bool {
+			return !state.Runs(x) && applies(x) && (!l.state.Enforces(x) || partsBy(before, x)&^partsBy(l.state.Policies.Set, x) != 0)
+		}
+		isIdle := e.Removed && e.Namespace != "" && !slices.ContainsFunc(l.state.View.In(e.Namespace), restricts)
+
 		switch {
-		case isPart:
+		case isPart || isIdle && hasFinding && slices.ContainsFunc(l.state.View.In(e.Namespace), isExposed):
 			part.policies, own[e.Namespace] = append(part.policies, e), true
-		case e.Removed && e.Namespace != "" && !slices.ContainsFunc(l.state.View.In(e.Namespace), restricts):
+		case isIdle:
 			// Its service does not run or is not enforced. It has no finding, and restoring its policy blocks no call.
 		default:
 			others[e.Namespace] = true

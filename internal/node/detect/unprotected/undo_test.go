@@ -145,6 +145,18 @@ func TestUndoRestoresTheLossAndNothingElse(t *testing.T) {
 			r.object("shop/db", "")
 			r.object("shop/closed", "")
 		}, "restore it: bulkhead undo 2;"},
+		{"the policy of a pending pod is deleted before the isolation", func(r *rig) {
+			r.pending("shop", "backup")
+			r.object("shop/backup", "")
+			r.pass(5 * time.Second)
+			r.object("shop/closed", "")
+		}, "restore it: bulkhead undo 2 && bulkhead undo 3;"},
+		{"the policy of a pending pod that stays protected was deleted before", func(r *rig) {
+			r.pending("shop", "backup")
+			r.object("shop/backup", "")
+			r.pass(5 * time.Second)
+			r.object("shop/db", openDB)
+		}, "restore it: bulkhead undo 3;"},
 		{"the policy of a service that is not enforced is deleted too", func(r *rig) {
 			r.run("shop/db shop/web ops/api try/api")
 			r.object("try/closed", closed)
