@@ -45,6 +45,7 @@ var sameEvent = map[string]string{
 	"internal/node/detect/unprotected.sameCause":             "other tools write and delete objects one by one, and a deletion has no author",
 	"internal/node/enforce/dataplane.deniedFor":              "the kernel does not report that the element of a denied peer has expired",
 	"internal/node/enforce/dataplane.frameTransit":           "the guard cannot tell which rules of the namespace a frame has passed",
+	"internal/node/enforce/dataplane.retransmitsFor":         "the kernel does not report that a revoked connection has stopped retransmitting",
 	"internal/node/enforce/dataplane/lookups.searchTime":     "a query does not say that it comes from a search list",
 	"internal/node/enforce/dataplane/sockets.UDPReplyWindow": "UDP has no connection that relates a reply to its request",
 	"internal/node/enforce/dataplane/tamper.UnannouncedWait": "the kernel does not say that a runtime has changed an interface",
