@@ -42,6 +42,9 @@ func (w *Watcher) undoing(ctx context.Context, l loss) []advice.Advice {
 		restored, inEffect := c.byTools.where(func(_ int, w write) bool { return later.isRestored(w) })
 		settled.add(restored)
 		part, namespaces, others := l.split(inEffect)
+		if slices.ContainsFunc(part.writes(), later.losesReplacement) {
+			return nil // the policy could return only after that undo, and its calls would be blocked until then
+		}
 		_, open := part.where(func(_ int, w write) bool { return later.isReplaced(w) })
 		if len(open.policies)+len(open.modes) == 0 {
 			later.keep(c.byTools)
@@ -90,10 +93,15 @@ func (w *Watcher) changesOf(ctx context.Context, l loss) (out []attributed) {
 	for _, f := range l.findings {
 		namespaces = append(namespaces, f.Namespace)
 	}
-	h := w.hooks.Changes(ctx)
-	for i, commands := range policyhistory.CausesOf(h.Changes, w.commandsSince(ctx, namespaces, h.Since)) {
-		c := h.Changes[i]
-		byCommands, byTools := edits{c.Policies, c.Modes}.where(func(j int, _ write) bool { return commands[j] != nil })
+	h, commands := w.hooks.Changes(ctx), w.commandsIn(ctx, namespaces)
+
+	// The clock of a user may differ, so only the earlier changes show whether a command near Since was before it.
+	if slices.ContainsFunc(commands, func(e *policyhistory.Entry) bool { return e.IsNear(time.Unix(int64(h.Since), 0)) }) {
+		h = w.hooks.AllChanges(ctx)
+	}
+	causes := policyhistory.CausesOf(slices.Concat(h.Changes, h.Earlier), commands)
+	for i, c := range h.Changes {
+		byCommands, byTools := edits{c.Policies, c.Modes}.where(func(j int, _ write) bool { return causes[i][j] != nil })
 		out = append(out, attributed{c.Number, c.Time, byCommands, byTools})
 	}
 	return out
@@ -151,17 +159,26 @@ func (l loss) split(c edits) (part edits, namespaces []string, others map[string
 	for _, e := range c.policies {
 		before := setOf(api.PolicyText{PolicyName: e.PolicyName}, e.Before)
 		applies := func(x *identity.Workload) bool { return len(before.Applying(x)) > 0 }
-		restricts := func(x *identity.Workload) bool { return state.Runs(x) && applies(x) && l.state.Enforces(x) }
+		hasFinding := slices.ContainsFunc(l.findings, func(f finding) bool { return f.Namespace == e.Namespace })
+		restricts := func(x *identity.Workload) bool {
+			return (state.Runs(x) || !hasFinding) && applies(x) && l.state.Enforces(x)
+		}
 		current := l.state.Policies.Set.Find(policy.Key(e.PolicyName))
 		isPart := slices.ContainsFunc(l.findings, func(f finding) bool {
 			concerns := slices.ContainsFunc(f.workloads, applies) || f.isOpenedBy(current)
 			return concerns && (e.Removed || f.isCausedBy(edits{policies: []api.PolicyEdit{e}}))
 		})
 
+		// A pod that has not started has no finding, but needs its policy when its protection returns.
+		isExposed := func(x *identity.Workload) bool {
+			return !state.Runs(x) && applies(x) && (!l.state.Enforces(x) || partsBy(before, x)&^partsBy(l.state.Policies.Set, x) != 0)
+		}
+		isIdle := e.Removed && e.Namespace != "" && !slices.ContainsFunc(l.state.View.In(e.Namespace), restricts)
+
 		switch {
-		case isPart:
+		case isPart || isIdle && hasFinding && slices.ContainsFunc(l.state.View.In(e.Namespace), isExposed):
 			part.policies, own[e.Namespace] = append(part.policies, e), true
-		case e.Removed && e.Namespace != "" && !slices.ContainsFunc(l.state.View.In(e.Namespace), restricts):
+		case isIdle:
 			// Its service does not run or is not enforced. It has no finding, and restoring its policy blocks no call.
 		default:
 			others[e.Namespace] = true

@@ -23,11 +23,25 @@ func (r *rig) command(name, spec string) {
 	r.pass(5 * time.Second)
 }
 
+// restartHistory begins the object history again, as a restart of the daemon does.
+func (r *rig) restartHistory() {
+	r.earlier, r.changes, r.since = r.changes, nil, uint64(r.now.Unix())-1
+}
+
+// pending adds a pod that has not started.
+func (r *rig) pending(namespace, app string) {
+	r.Index.Upsert(identity.Workload{
+		ID: namespace + "/" + app, Namespace: namespace, Name: app + "-1", Source: identity.SourceKube,
+		Labels: identity.Labels{"app": app}, Service: identity.Service{Namespace: namespace, Name: app},
+	})
+}
+
 func TestUndoRestoresTheLossAndNothingElse(t *testing.T) {
 	const (
 		closed   = "podSelector: {}, policyTypes: [Ingress]"
 		webToDB  = "podSelector: {matchLabels: {app: db}}, policyTypes: [Ingress], ingress: [{from: [{podSelector: {matchLabels: {app: web}}}]}]"
 		openPort = "podSelector: {}, policyTypes: [Ingress], ingress: [{ports: [{port: 80}]}]"
+		openDB   = "podSelector: {matchLabels: {app: db}}, policyTypes: [Ingress], ingress: [{}]"
 		ofJob    = "podSelector: {matchLabels: {app: backup}}, policyTypes: [Ingress]"
 	)
 	for _, tt := range []struct {
@@ -64,11 +78,18 @@ func TestUndoRestoresTheLossAndNothingElse(t *testing.T) {
 		{"the command was before a restart of the daemon", func(r *rig) {
 			r.command("shop/db", "")
 			r.command("shop/db", webToDB)
-			r.changes, r.since = nil, uint64(r.now.Unix())-1
+			r.restartHistory()
 			r.object("shop/db", "")
 			r.pass(5 * time.Second)
 			r.object("shop/closed", "")
 		}, "restore it: bulkhead undo 1 && bulkhead undo 2;"},
+		{"the command was after a restart, but the user's clock is behind", func(r *rig) {
+			r.restartHistory()
+			r.pass(5 * time.Second)
+			r.command("shop/db", "")
+			r.journal[0].Time = r.journal[0].Time.Add(-8 * time.Second)
+			r.object("shop/closed", "")
+		}, "restore it: bulkhead undo 2;"},
 		{"a command has written to the same change", func(r *rig) {
 			r.object("shop/closed", "")
 			r.command("shop/backup", ofJob+", priority: 5")
@@ -96,6 +117,11 @@ func TestUndoRestoresTheLossAndNothingElse(t *testing.T) {
 			r.pass(5 * time.Second)
 			r.object("shop/closed", ofJob)
 		}, "write policies for them: bulkhead protect shop/web;"},
+		{"a deleted permission is created again and allows everything", func(r *rig) {
+			r.object("shop/db", "")
+			r.pass(5 * time.Second)
+			r.object("shop/db", openDB)
+		}, "bulkhead protect shop/db;"},
 		{"the removed label gets a third value", func(r *rig) {
 			r.label("shop", nil)
 			r.pass(5 * time.Second)
@@ -114,14 +140,23 @@ func TestUndoRestoresTheLossAndNothingElse(t *testing.T) {
 			r.object("shop/closed", "")
 		}, "restore it: bulkhead undo 2;"},
 		{"the policy of a pod that has not started is deleted too", func(r *rig) {
-			r.Index.Upsert(identity.Workload{
-				ID: "shop/backup", Namespace: "shop", Name: "backup-1", Source: identity.SourceKube,
-				Labels: identity.Labels{"app": "backup"}, Service: identity.Service{Namespace: "shop", Name: "backup"},
-			})
+			r.pending("shop", "backup")
 			r.object("shop/backup", "")
 			r.object("shop/db", "")
 			r.object("shop/closed", "")
 		}, "restore it: bulkhead undo 2;"},
+		{"the policy of a pending pod is deleted before the isolation", func(r *rig) {
+			r.pending("shop", "backup")
+			r.object("shop/backup", "")
+			r.pass(5 * time.Second)
+			r.object("shop/closed", "")
+		}, "restore it: bulkhead undo 2 && bulkhead undo 3;"},
+		{"the policy of a pending pod that stays protected was deleted before", func(r *rig) {
+			r.pending("shop", "backup")
+			r.object("shop/backup", "")
+			r.pass(5 * time.Second)
+			r.object("shop/db", openDB)
+		}, "restore it: bulkhead undo 3;"},
 		{"the policy of a service that is not enforced is deleted too", func(r *rig) {
 			r.run("shop/db shop/web ops/api try/api")
 			r.object("try/closed", closed)
@@ -129,6 +164,13 @@ func TestUndoRestoresTheLossAndNothingElse(t *testing.T) {
 			r.object("try/closed", "")
 			r.object("shop/closed", "")
 		}, "restore it: bulkhead undo 3;"},
+		{"the change also deletes the policy of a pending pod in another namespace", func(r *rig) {
+			r.object("ops/backup", ofJob)
+			r.pending("ops", "backup")
+			r.pass(time.Minute)
+			r.object("ops/backup", "")
+			r.label("shop", nil)
+		}, "restore it: bulkhead undo 3 -n shop;"},
 		{"the change also edits another namespace", func(r *rig) {
 			r.object("ops/closed", openPort)
 			r.label("shop", nil)
