@@ -105,6 +105,7 @@ fi
 if wanted kernels; then
   [ "$(uname -m)" = x86_64 ] && [ -L /lib ] || die "make kernels: needs x86-64 and a merged /usr, because the guests run this machine's programs"
   need qemu-system-x86_64 qemu-system-x86
+  need qemu-system-aarch64 qemu-system-arm
   need modprobe kmod
   need xz xz-utils
   need mkfs.ext4 e2fsprogs

@@ -61,5 +61,6 @@ ln -s /proc/self/fd dev/fd
 ln -s fd/0 dev/stdin
 ip link set lo up
 # Reading from the host takes real time. Do it before any timeout runs.
-cat repo/bin/bulkhead* >dev/null
+# shellcheck disable=SC2154 # also from the command line
+cat ".$guest_bin"/bulkhead* >dev/null
 exec switch_root . /bin/sh -c '/bin/bash /command; /busybox reboot -f'

@@ -3,8 +3,9 @@
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 cache=$PWD/.cache/kernels
-declare -A suites=([5.10]=bullseye [6.1]=bookworm [6.12]=trixie)
-read -ra kernels <<<"${KERNELS:-5.10 6.1 6.12}"
+declare -A suites=([5.10]=bullseye [6.1]=bookworm [6.12]=trixie [arm64]=trixie)
+declare -A flavors=([arm64]=arm64-16k) # with pages of 16 KiB, as on a Raspberry Pi 5
+read -ra kernels <<<"${KERNELS:-5.10 6.1 6.12 arm64}"
 read -ra checks <<<"${CHECKS:-demo verdicts restarts packets fallbacks groups lookups attacks package refusal}"
 
 boot() { test/kernels/boot.sh "$cache/$kernel" "$disk" "$@"; }
@@ -25,7 +26,8 @@ races='Loses?Nothing|LeaksNothing|ChangeOfForm|ChangeKeeps|InALoop|Contention|Wh
 large='Flood|Fair|Many|Bulk|Churn|Oversized|Bounded|RemovesWorkloads|InitialLoad'
 no_packets='KernelFollows|KernelTable|Faults|Golden|ShutdownState|Signals|RepairsDrift|Watch|Canary|EmptySets'
 
-check_demo() { boot shell bin/demo; }
+# shellcheck disable=SC2016 # the guest expands it
+check_demo() { boot shell '$BULKHEAD_BIN/demo'; }
 check_verdicts() { go_tests test/netpol Kernel; }
 check_restarts() { go_tests test/kernels 'Restarts|MissingRulesAlert'; }
 check_fallbacks() { go_tests firewall "$fallbacks"; }
@@ -53,21 +55,34 @@ check_refusal() {
   fi
 }
 
+# applies reports whether the check can run on the kernel. The arm64 guest has neither systemd nor Podman.
+applies() {
+  case $kernel/$check in
+    5.10/refusal) return 0 ;;
+    5.10/* | arm64/package | arm64/refusal) return 1 ;;
+  esac
+}
+
 for check in "${checks[@]}"; do
   declare -F "check_$check" >/dev/null || { echo "unknown check $check; use $(compgen -A function check_ | cut -d_ -f2 | xargs)" >&2; exit 2; }
 done
 for kernel in "${kernels[@]}"; do
-  test/kernels/fetch.sh "${suites[$kernel]:?unknown kernel $kernel; use ${!suites[*]}}" "$cache/$kernel"
+  test/kernels/fetch.sh "${suites[$kernel]:?unknown kernel $kernel; use ${!suites[*]}}" "${flavors[$kernel]:-amd64}" "$cache/$kernel"
 done
 
 disk=$cache/disk.$$
 trap 'rm -f "$disk"' EXIT
 table=$(printf '%-28s' kernel; printf '%-11s' "${checks[@]}") status=0
 for kernel in "${kernels[@]}"; do
+  export GOARCH=amd64
+  if [ "$kernel" = arm64 ]; then
+    GOARCH=arm64
+    make --no-print-directory -s tools BIN="$PWD/bin/arm64"
+  fi
   table+=$(printf '\n%-28s' "$(ls "$cache/$kernel/lib/modules")")
   for check in "${checks[@]}"; do
     result=-
-    if [ "$kernel" != 5.10 ] || [ "$check" = refusal ]; then
+    if applies; then
       log=.cache/kernels/$kernel-$check.log result=pass SECONDS=0
       "check_$check" >"$log" 2>&1 || result=FAIL status=1
       echo "$kernel $check: $result after $SECONDS s; see $log"
