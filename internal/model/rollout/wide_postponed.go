@@ -27,7 +27,9 @@ func (r *Run) wideAnswer(w *excessQuestion) string {
 	return ""
 }
 
-func (f *Facts) isPostponed(id string) bool { return strings.HasPrefix(f.answers[id], proposal.Postponed) }
+func (f *Facts) isPostponed(id string) bool {
+	return strings.HasPrefix(f.answers[id], proposal.Postponed)
+}
 
 // postponedBy returns the records of the answers that wait for the revision of a service.
 func (r *Run) postponedBy(service string) (records []api.Answer) {
