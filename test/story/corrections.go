@@ -10,6 +10,24 @@ import (
 var corrections = []*correction{
 	{
 		since: "v0.9.0", commands: "`protect`",
+		result: "A team can run it for `NAMESPACE/SERVICE` without `--namespace`, as other commands advise. It no longer exits with 3 for that.",
+		leaves: otherVerdicts,
+		explains: func(d difference) bool {
+			namesNamespace := d.in("protect") && len(d.current.args) > 0 && strings.Contains(d.current.args[0], "/")
+			wasForbidden := namesNamespace && strings.Contains(d.previous.stderr, " is forbidden: User ")
+			return wasForbidden && (d.exits(exitRefused, 0) || d.exits(exitRefused, exitNotYet))
+		},
+	},
+	{
+		since: "v0.9.0", commands: "`allow`, `deny`",
+		result: "They no longer list `protect --lookups` among the `commands` for a team, which cannot run it.",
+		explains: func(d difference) bool {
+			lacksCommand := d.subject == ".commands" && d.got == nil && strings.HasSuffix(string(toJSON(d.want)), ` --lookups"]`)
+			return d.in("allow", "deny") && lacksCommand && strings.Contains(d.current.stdout, "only a cluster administrator can run")
+		},
+	},
+	{
+		since: "v0.9.0", commands: "`protect`",
 		result: "If the answer `narrow` or `remove` has to wait for the change of another answer, that change records it. The next run no longer needs the flag.",
 		leaves: otherVerdicts,
 		explains: func(d difference) bool {
