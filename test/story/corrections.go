@@ -27,15 +27,6 @@ var corrections = []*correction{
 		},
 	},
 	{
-		since: "v0.9.0", commands: "`protect`",
-		result: "If the answer `narrow` or `remove` has to wait for the change of another answer, that change records it. The next run no longer needs the flag.",
-		leaves: otherVerdicts,
-		explains: func(d difference) bool {
-			postpones := func(s protectStep) bool { return s.Action == "revise" && strings.Contains(s.Policies, "=next-") }
-			return d.in("protect") && d.isOfJSON() && slices.ContainsFunc(d.current.Steps, postpones)
-		},
-	},
-	{
 		since: "v0.9.0", commands: "`allow`",
 		result: "A team's command exits with 0, and lists the call in its effect, if its rule precedes the Deny rule of a GlobalPolicy.",
 		explains: func(d difference) bool {

@@ -123,23 +123,3 @@ func TestQuestionThatHoldsBackAnAnswerIsAskedAgain(t *testing.T) {
 	s.protect("each\noutside\n\nnobody\ny\n", "", "can be stored only together", "!--answer")
 	s.expect(true, firstVisitor)
 }
-
-func TestNarrowingThatWaitsForAnotherAnswerIsNotAskedAgain(t *testing.T) {
-	const wide = selectsDB + ", ingress: [{from: [{podSelector: {matchLabels: {app: api}}}], ports: [{port: 5432}]}], egress: [{}]"
-	stranger := call{"shop/db", "192.0.2.5", 22}
-	s := newShop(t)
-	s.apply("alert", nativePolicy("db", wide))
-	s.protect("", "shop/db "+narrowDB+","+published+"=outside", "waits for the other changes", "!--answer")
-	for range 3 {
-		s.protect("", "--yes", "!Narrow it?")
-	}
-	s.expect(true, apiCall, nextVisitor)
-	s.expect(false, stranger)
-
-	// The record has gone, so it decides no later question.
-	for name, text := range s.policies() {
-		if strings.Contains(text, "=next-") {
-			t.Errorf("%s still has the answer:\n%s", name, text)
-		}
-	}
-}

@@ -123,15 +123,10 @@ func (r *Run) planRecord(ctx context.Context, services []string, answers []api.A
 // implements reports whether a step does what an answer says.
 func (s *Step) implements(id, choice string) bool {
 	if isAboutExcess(id) {
-		return slices.Contains(s.settles, id) || s.Action == Revise && s.records(id, proposal.Postponed+choice)
+		return slices.Contains(s.settles, id)
 	}
 	isAboutStep := isAboutEnded(id) || slices.Contains(s.Services, proposal.ServiceOf(id))
-	return isAboutStep && s.records(id, choice)
-}
-
-// records reports whether a policy that a step writes has an answer.
-func (s *Step) records(id, choice string) bool {
-	return slices.ContainsFunc(s.Change.Docs, func(d Document) bool {
+	return isAboutStep && slices.ContainsFunc(s.Change.Docs, func(d Document) bool {
 		p := ParseOne(d.Text)
 		return p != nil && proposal.Recorded(p)[id] == choice
 	})

@@ -147,8 +147,7 @@ func (r *Run) narrowing(ctx context.Context, group []*excessQuestion) (intent ap
 		for _, service := range w.services {
 			lost[service] = append(lost[service], removed...)
 		}
-		replacesKeep := r.Facts.answers[w.ID] == proposal.Keep && w.Answer == narrowChoice
-		if (replacesKeep || r.Facts.isPostponed(w.ID)) && len(w.services) > 0 {
+		if r.Facts.answers[w.ID] == proposal.Keep && w.Answer == narrowChoice && len(w.services) > 0 {
 			intent.Record = append(intent.Record, api.Answer{Service: w.services[0], Question: w.ID, Choice: narrowChoice})
 		}
 	}

@@ -70,7 +70,6 @@ func (r *Run) answered(ctx context.Context, plan *Plan, s *Service) ([]Document,
 	for _, q := range v.answered {
 		intent.Record = append(intent.Record, api.Answer{Service: s.Name, Question: q.ID, Choice: q.Answer})
 	}
-	intent.Record = append(intent.Record, r.postponedBy(s.Name)...)
 
 	results, err := r.rework(ctx, plan, r.Opts.Out, intent)
 	if err != nil {

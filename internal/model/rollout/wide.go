@@ -92,7 +92,7 @@ func (r *Run) decideWide(ctx context.Context, plan *Plan) (questions []api.Quest
 		if r.waitsForShadows(plan, w) {
 			continue
 		}
-		w.Answer = r.wideAnswer(w)
+		w.Answer = r.allAnswers()[w.ID]
 		if w.Answer == "" && r.anyService(w, func(s *Service) bool { return s.Next == Update }) {
 			continue // a denied call is more urgent than the question
 		}

@@ -97,9 +97,7 @@ func (r *rework) promote(x api.Promotion) error {
 	next.Spec = tried.Spec
 
 	answers := proposal.Recorded(&next)
-	maps.DeleteFunc(answers, func(_, choice string) bool { // the shadow has those that still apply
-		return choice == proposal.Keep || strings.HasPrefix(choice, proposal.Postponed)
-	})
+	maps.DeleteFunc(answers, func(_, choice string) bool { return choice == proposal.Keep }) // the shadow has those that still apply
 	maps.Copy(answers, proposal.Recorded(shadow))
 	next.Annotations = withAnswers(next.Annotations, answers, key.Namespace)
 	for _, name := range []string{policy.ModeAnnotation, narrowsAnnotation, groupAnnotation} {

@@ -91,9 +91,6 @@ func Parse(list []string) (Answers, error) {
 	return out, nil
 }
 
-// Postponed precedes a recorded choice that the next run applies, such as [Narrow]. Earlier releases ignore it, and ask again.
-const Postponed = "next-"
-
 // Recorded returns the answers in the annotations of policies. Later policies take precedence.
 func Recorded(policies ...*policy.Policy) Answers {
 	out := Answers{}

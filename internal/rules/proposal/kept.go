@@ -8,7 +8,7 @@ import (
 )
 
 // The question whether to narrow the active rules of a service that the evidence does not need, and its choices. Narrow
-// applies once, because it must not remove rules that are added later. It is recorded only as [Postponed].
+// applies once and is never recorded, because it must not remove rules that are added later.
 const (
 	Wide   = "wide"
 	Narrow = "narrow"

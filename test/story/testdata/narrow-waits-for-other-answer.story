@@ -1,8 +1,0 @@
-# The answer narrow raises a question whose answer revises the policy first. The next run does not ask again.
-platform cni
-network
-deploy shop/web tier=front published
-policy outside shop 986
-policy one-client shop 970
-attend shop narrow
-finish shop keep
