@@ -37,7 +37,7 @@ apt-get -c apt.conf -qq --error-on=any update
 apt-cache -c apt.conf depends "linux-image-$flavor" | awk '$1 == "Depends:" && $2 ~ /^linux-image-/ && !found++ { print $2 }' >packages
 if [ "$arch" != amd64 ]; then
   apt-get -c apt.conf -qq install --simulate --no-install-recommends \
-    bash busybox-static coreutils dash grep iproute2 kmod mount nftables procps sed util-linux | awk '$1 == "Inst" { print $2 }' >>packages
+    bash busybox-static coreutils dash grep iproute2 iptables kmod mount nftables procps sed util-linux | awk '$1 == "Inst" { print $2 }' >>packages
 fi
 xargs apt-get -c apt.conf -qq download <packages
 for deb in ./*.deb; do
