@@ -32,13 +32,20 @@ func (ob *Observer) worked(c *alert.Case) time.Time {
 	return first
 }
 
-// passedBefore reports whether connections other than that of the case have passed on an edge.
+// passedBefore reports whether connections other than that of the case were answered on an edge.
 func passedBefore(e *flow.Edge, c *alert.Case) bool {
 	own := uint64(0)
 	if e.Key == c.Sighting.Key && c.Record.Verdict != policy.Deny {
 		own = max(c.Record.Count, 1)
 	}
-	return e.Passed() > own
+	return e.Passed() > own && !foundNoListener(e)
+}
+
+// foundNoListener reports whether all connections that reached the server found its port closed. Those that mode alert
+// let through count as passed even so.
+func foundNoListener(e *flow.Edge) bool {
+	t := e.AtServer
+	return t.Unanswered > 0 && t.Allowed == 0 && t.Unanswered >= t.WouldDeny
 }
 
 // workedElsewhere indexes the edges of other nodes on which connections were answered.
@@ -69,7 +76,7 @@ func (w *workedElsewhere) indexLocked(edges []flow.Edge) {
 		}
 		// Only the node of a server pod knows whether it answered.
 		unconfirmed := e.Server.Kind == identity.Pod && e.AtServer.Heard == 0
-		if e.Passed() == 0 || unconfirmed {
+		if e.Passed() == 0 || unconfirmed || foundNoListener(&e) {
 			continue
 		}
 		if at, known := w.since[e.Key]; !known || e.First.Before(at) {
