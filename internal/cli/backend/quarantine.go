@@ -19,7 +19,6 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
 	"github.com/bulkhead-firewall/bulkhead/internal/restclient"
-	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/kube"
 )
 
@@ -156,7 +155,7 @@ func (b *Cluster) previewAsTeam(ctx context.Context, r api.QuarantineRequest) (_
 			continue
 		}
 		if !slices.Contains(r.Services, o.Service) && b.hasServiceQuarantine(ctx, o) {
-			problem := fmt.Sprintf("its Namespace has a quarantine of %s; to lift it: kubectl %s", o.Service, command.Release(o.Service))
+			problem := state.RemainsInNamespace(o.Service)
 			out.Workloads = append(out.Workloads, api.QuarantinedWorkload{Name: o.String(), Service: o.Service, Problem: problem})
 		} else { // a team can lift only the orders of its Namespace, which are read later
 			out.NotFound = append(out.NotFound, o.String())
@@ -180,8 +179,11 @@ func (b *Cluster) previewAsTeam(ctx context.Context, r api.QuarantineRequest) (_
 
 // hasServiceQuarantine reports whether an order is for a pod whose Namespace has a quarantine of its whole service.
 func (b *Cluster) hasServiceQuarantine(ctx context.Context, pod state.QuarantineOrder) bool {
+	if pod.Kind != api.QuarantineOfWorkload {
+		return false
+	}
 	list, _, _ := b.annotatedQuarantines(ctx, pod.Namespace) // the write reports a failure
-	return pod.Kind == api.QuarantineOfWorkload && slices.ContainsFunc(list, func(o state.QuarantineOrder) bool {
+	return slices.ContainsFunc(list, func(o state.QuarantineOrder) bool {
 		return o.Kind == api.QuarantineOfService && o.Includes(pod)
 	})
 }

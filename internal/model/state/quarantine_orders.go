@@ -129,6 +129,11 @@ func (o QuarantineOrder) Reason() string {
 	return text
 }
 
+// RemainsInNamespace explains that a lift does not release a workload, because its Namespace has a quarantine of name.
+func RemainsInNamespace(name string) string {
+	return fmt.Sprintf("its Namespace has a quarantine of %s; to lift it: kubectl %s", name, command.Release(name))
+}
+
 // Shown returns the name of the target for a sentence or a command.
 func (t QuarantineTarget) Shown(view *identity.View) string {
 	if t.Kind == api.QuarantineOfService {

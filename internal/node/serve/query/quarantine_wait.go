@@ -112,7 +112,7 @@ func whyNotReleased(t *state.Table, w *identity.Workload, lifts []state.Quaranti
 		named := slices.ContainsFunc(lifts, func(l state.QuarantineOrder) bool {
 			return l.Alert == "" && (l.QuarantineTarget == o.QuarantineTarget || l.Kind == api.QuarantineOfService)
 		})
-		return fmt.Sprintf("its Namespace has a quarantine of %s; to lift it: kubectl %s", name, command.Release(name)), !named
+		return state.RemainsInNamespace(name), !named
 	}
 
 	switch report, rules := t.ReportOf(w); {
