@@ -73,7 +73,7 @@ type Judge struct {
 	world    int                      // number of suspects that are outside addresses
 	reached  map[string]*arrival      // the latest suspicious connection to each workload, by workload ID
 
-	elsewhere map[string]map[string]remoteEvidence // scan evidence from other nodes, by client and node; see [Judge.Hear]
+	remoteScans map[string]map[string]remoteEvidence // scan evidence from other nodes, by client and node; see [Judge.Hear]
 
 	isAcknowledged func(scan *Alert) bool // set by [NewDispatcher]
 }
@@ -195,6 +195,6 @@ func (j *Judge) defaultsLocked() {
 		j.suspects = make(map[suspectKey]*suspect)
 		j.sweeps = make(map[string]*sweep)
 		j.ended = make(map[suspectKey]*attempts)
-		j.elsewhere = make(map[string]map[string]remoteEvidence)
+		j.remoteScans = make(map[string]map[string]remoteEvidence)
 	}
 }

@@ -113,7 +113,7 @@ func (j *Judge) endAcknowledgedLocked(k suspectKey) {
 
 	j.removeSuspectLocked(k)
 	delete(j.sweeps, k.workload)
-	delete(j.elsewhere, scan.reported.source())
+	delete(j.remoteScans, scan.reported.source())
 }
 
 // isAcknowledgedScan reports whether the scan that an alert describes has been acknowledged on any node.
@@ -150,7 +150,8 @@ func (f *Folder) scanEpisodeLocked(a *Alert, now time.Time) (episode string, ack
 	}
 	for _, o := range scans {
 		ended := o.acknowledged() && !o.Details.Muted.After(now)
-		if !ended || !a.First.After(o.Details.Acked) {
+		beganAfterEnd := ended && a.First.After(o.Details.Acked)
+		if !beganAfterEnd {
 			return o.Details.Episode, ended
 		}
 	}

@@ -34,14 +34,14 @@ func (j *Judge) Hear(node string, evidence map[string]float64) (scans []*Alert) 
 	defer j.mu.Unlock()
 	j.defaultsLocked()
 	for source, amount := range evidence {
-		if j.elsewhere[source] == nil {
-			if len(j.elsewhere) >= j.Clients {
-				clear(j.elsewhere)
+		if j.remoteScans[source] == nil {
+			if len(j.remoteScans) >= j.Clients {
+				clear(j.remoteScans)
 			}
-			j.elsewhere[source] = map[string]remoteEvidence{}
+			j.remoteScans[source] = map[string]remoteEvidence{}
 		}
 		amount = min(max(amount, 0), j.Scan.scanThreshold())
-		j.elsewhere[source][node] = remoteEvidence{evidence: amount, at: j.Now()}
+		j.remoteScans[source][node] = remoteEvidence{evidence: amount, at: j.Now()}
 		for _, s := range j.suspects {
 			if s.scanning || s.latest.source() != source {
 				continue
@@ -56,7 +56,7 @@ func (j *Judge) Hear(node string, evidence map[string]float64) (scans []*Alert) 
 
 // elsewhereLocked returns the total evidence of other nodes against a client, and their names.
 func (j *Judge) elsewhereLocked(source string) (sum float64, nodes []string) {
-	for node, s := range j.elsewhere[source] {
+	for node, s := range j.remoteScans[source] {
 		if s.evidence > 0 && j.Now().Sub(s.at) < j.Window {
 			sum += s.evidence
 			nodes = append(nodes, node)

@@ -36,12 +36,16 @@ func (d Decision) Modified() time.Time {
 
 // Replacing returns d as the successor of another decision.
 func (d Decision) Replacing(earlier Decision) Decision {
-	switch isReview := d.Change == ""; {
-	case isReview && !d.Accepted && earlier.Accepted: // its rules may have to be removed
+	isReview := d.Change == ""
+	isRefusal := isReview && !d.Accepted
+	wasReviewed := earlier.Change == "" && !earlier.At.IsZero()
+	isFirst := earlier.At.IsZero() && earlier.Earlier == nil
+	switch {
+	case isRefusal && earlier.Accepted: // its rules may have to be removed
 		d.Earlier = earlier.newest(1)
-	case isReview && !d.Accepted && earlier.Change == "" && !earlier.At.IsZero(): // the refusal is repeated
+	case isRefusal && wasReviewed: // the refusal is repeated
 		d.Earlier, d.RemovedBy = earlier.Earlier, earlier.RemovedBy
-	case isReview || (earlier.At.IsZero() && earlier.Earlier == nil):
+	case isReview || isFirst: // no undo can bring the earlier decision back
 	case d.Change == earlier.Change: // one change decides an edge once
 		d.Earlier = earlier.Earlier
 	default:

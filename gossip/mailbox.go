@@ -45,7 +45,7 @@ func isAboutEdges(m []byte) bool {
 	}
 	switch m[0] {
 	case msgDelta, msgContents:
-		m = m[3:] // after the type, and the headers of the message and its head
+		m = m[3:] // after the type, and the CBOR headers of the message and of its first field
 	case msgAnnounce, msgWant:
 		if m[2] != arrayOfOne || m[len(m)-1] != null { // it has further node states, or keys
 			return false

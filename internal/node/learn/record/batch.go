@@ -29,14 +29,14 @@ const manyPeers = "(several)"
 // entry is a row of calls that is still being summed.
 type entry struct {
 	api.Flow
-	epoch   uint64    // of the workload's rules; a change of them begins a new row
-	subject *question // nil once the cause of the verdict was looked up
-	outside bool      // the peer is not a workload
-	surplus bool
+	version    uint64      // of the workload's rules; a change of them begins a new row
+	causeQuery *causeQuery // nil once the cause of the verdict was looked up
+	outside    bool        // the peer is not a workload
+	surplus    bool
 }
 
-// question is what is needed to find the change that led to a verdict.
-type question struct {
+// causeQuery is what is needed to find the change that led to a verdict.
+type causeQuery struct {
 	workload    *identity.Workload
 	connection  policy.Connection
 	direction   policy.Direction
@@ -60,11 +60,11 @@ func (e *entry) key() uint64 {
 		workload, direction, client, clientIP, clientWorkload, server, serverIP, serverWorkload string
 		name, protocol, verdict, rule, event, mode                                              string
 		port                                                                                    uint16
-		epoch                                                                                   uint64
+		version                                                                                 uint64
 	}
 	return maphash.Comparable(seed, fields{
 		e.Workload, e.Direction, e.Client, e.ClientIP, e.ClientWorkload, e.Server, e.ServerIP, e.ServerWorkload,
-		e.Name, e.Protocol, e.Verdict, e.Rule, e.Event, e.Mode, e.Port, e.epoch,
+		e.Name, e.Protocol, e.Verdict, e.Rule, e.Event, e.Mode, e.Port, e.version,
 	})
 }
 
@@ -107,7 +107,7 @@ func (b *batch) add(e *entry) *entry {
 
 // fold adds a call without its port or its peer's address, or without both.
 func (b *batch) fold(e *entry, manyPorts bool) *entry {
-	e.Folded, e.subject, e.Process = true, nil, nil
+	e.Folded, e.causeQuery, e.Process = true, nil, nil
 	if manyPorts {
 		e.Port, e.BackendPort = 0, 0
 	} else {
@@ -122,7 +122,7 @@ func (b *batch) fold(e *entry, manyPorts bool) *entry {
 	e.surplus = b.used[folded] > shareOfPeer
 	if b.used[folded] > maxFolded {
 		e.dropPeer(true)
-		e.Port, e.BackendPort, e.Protocol, e.Rule, e.Policies, e.epoch = 0, 0, "", "", "", 0
+		e.Port, e.BackendPort, e.Protocol, e.Rule, e.Policies, e.version = 0, 0, "", "", "", 0
 		if sum := b.merge(e); sum != nil {
 			return sum
 		}
@@ -184,4 +184,4 @@ type cause struct {
 	time   time.Time
 }
 
-func (e *entry) setCause(c cause) { e.Change, e.ChangedAt, e.subject = c.number, c.time, nil }
+func (e *entry) setCause(c cause) { e.Change, e.ChangedAt, e.causeQuery = c.number, c.time, nil }

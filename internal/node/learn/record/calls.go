@@ -35,11 +35,15 @@ func (r *Recorder) Add(c *Call) api.Flow {
 
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if w := r.workloads[c.Record.Workload]; w != nil && c.Record.Protocol == identity.TCP && c.Record.Verdict != policy.Deny {
+	w := r.workloads[c.Record.Workload]
+	mayStayOpen := c.Record.Protocol == identity.TCP && c.Record.Verdict != policy.Deny
+	if w != nil && mayStayOpen {
 		w.idle = false
 		key := socketOf(&c.Record)
-		if open := w.open[key]; open != nil && (open.ClientWorkload != e.ClientWorkload || open.ServerWorkload != e.ServerWorkload) {
-			delete(w.open, key) // the address has another owner
+		open := w.open[key]
+		hasOtherOwner := open != nil && (open.ClientWorkload != e.ClientWorkload || open.ServerWorkload != e.ServerWorkload)
+		if hasOtherOwner {
+			delete(w.open, key)
 		}
 	}
 	if c.Record.Late {
@@ -67,10 +71,11 @@ type lateCall struct {
 // addLateLocked adds a late call, unless the previous daemon has written it. The graph filters most of these, but a
 // restored one has forgotten them. The answer is known once the files are loaded.
 func (r *Recorder) addLateLocked(c lateCall) {
+	loaded := r.written != nil
 	switch {
-	case r.written == nil && r.enabled() && len(r.late) < maxRows:
+	case !loaded && r.enabled() && len(r.late) < maxRows:
 		r.late = append(r.late, c)
-	case r.written == nil || !c.Last.Before(*r.written):
+	case !loaded || !c.Last.Before(*r.written):
 		r.addLocked(c.entry, c.reporter)
 	}
 }
@@ -105,7 +110,7 @@ func (r *Recorder) attribute(c *Call) entry {
 	}
 
 	candidates := r.candidates(c)
-	e.Mode, e.epoch = candidates[0].mode.String(), candidates[0].epoch
+	e.Mode, e.version = candidates[0].mode.String(), candidates[0].version
 	if e.Rule != "" || c.Record.Event == flow.Spoof || c.Record.Event == flow.Raw {
 		return e
 	}
@@ -119,7 +124,7 @@ func (r *Recorder) attribute(c *Call) entry {
 		}
 		if side.Under(rules.mode) == c.Record.Verdict {
 			e.decidedBy(rules, side)
-			e.subject = &question{c.Workload, c.Connection, direction, rules.mode, c.Record.Verdict, rules.quarantined}
+			e.causeQuery = &causeQuery{c.Workload, c.Connection, direction, rules.mode, c.Record.Verdict, rules.quarantined}
 			break
 		}
 	}
@@ -138,7 +143,7 @@ func (r *Recorder) candidates(c *Call) []rules {
 	if w == nil || w.active.set == nil {
 		return []rules{next}
 	}
-	next.epoch, next.since = w.active.epoch+1, stamp(c.Record.Time)
+	next.version, next.since = w.active.version+1, stamp(c.Record.Time)
 	switch {
 	case w.previous.set == nil:
 		return []rules{w.active, next}
@@ -151,7 +156,7 @@ func (r *Recorder) candidates(c *Call) []rules {
 }
 
 func (e *entry) decidedBy(rules rules, side policy.SideDecision) {
-	e.Mode, e.epoch, e.Rule = rules.mode.String(), rules.epoch, side.Rule
+	e.Mode, e.version, e.Rule = rules.mode.String(), rules.version, side.Rule
 	if side.Rule == "" {
 		e.Rule = strings.Join(side.Policies, ", ")
 	}
@@ -183,13 +188,14 @@ type socket struct {
 
 func socketOf(r *flow.Record) socket { return socket{r.Client, r.Server, r.Port} }
 
-// listOpen records the established connections, which the rules count only at their start. It needs the turn.
+// listOpen records the established connections, which the rules count only at their start. The caller holds ioLock.
 func (r *Recorder) listOpen() {
 	r.mu.Lock()
 	busy := map[string]*workload{}
 	for id, w := range r.workloads {
 		if w.active.set != nil && (!w.idle || len(w.open) > 0) {
-			busy[id], w.idle = w, true
+			busy[id] = w
+			w.idle = true // until its next call
 		}
 	}
 	r.mu.Unlock()
@@ -220,7 +226,7 @@ func (r *Recorder) listOpenOf(id string, w *workload) {
 		// A connection that was open at the last listing covers the time since, in two rows if the rules have changed.
 		if before := w.open[key]; before != nil {
 			e.Time = ordered.Earlier(ordered.Later(listed, w.active.since), now)
-			if before.epoch != e.epoch {
+			if before.version != e.version {
 				rest := *before
 				rest.Count, rest.Estimated, rest.Time, rest.Last = 0, false, listed, e.Time
 				r.addLocked(rest, c.Workload)
@@ -241,12 +247,13 @@ func (r *Recorder) listOpenOf(id string, w *workload) {
 // they may have been open. If the rules have changed, that is the change, which may have closed them.
 func (r *Recorder) closeLocked(w *workload, remaining map[socket]*entry, now time.Time) {
 	for key, row := range w.open {
-		if _, open := remaining[key]; open || row == nil {
+		_, remains := remaining[key]
+		if remains || row == nil {
 			continue
 		}
 		e := *row
 		e.Count, e.Estimated, e.Time, e.Last = 0, true, ordered.Earlier(w.listed, now), now
-		if e.epoch != w.active.epoch {
+		if e.version != w.active.version {
 			e.Last = ordered.Later(e.Time, w.active.earliestSince)
 		}
 		r.addLocked(e, w.identity)
@@ -262,7 +269,7 @@ func (r *Recorder) extendOpen(w *workload, records []flow.Record, now time.Time)
 	for _, record := range records {
 		key := socketOf(&record)
 		before := w.open[key]
-		if before == nil || before.Folded || before.epoch != w.active.epoch || before.Verdict != record.Verdict.String() {
+		if before == nil || before.Folded || before.version != w.active.version || before.Verdict != record.Verdict.String() {
 			others = append(others, record)
 			continue
 		}

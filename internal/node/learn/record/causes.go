@@ -17,20 +17,21 @@ const maxCauses = 256
 
 // inquiry is the search for the cause of one row.
 type inquiry struct {
-	question // its mode follows the search back in time
-	row      *entry
-	time     time.Time
-	found    cause
+	causeQuery // its mode follows the search back in time
+	row        *entry
+	time       time.Time
+	found      cause
 }
 
 // findCauses gives each new row the latest change before which its call had another verdict. It reverts the recorded
-// edits one change after another, so it keeps no old policies in memory and works across restarts. It needs the turn.
+// edits one change after another, so it keeps no old policies in memory and works across restarts.
+// The caller holds ioLock.
 func (r *Recorder) findCauses(rows map[uint64]*entry) {
 	var all []*inquiry
 	r.mu.Lock()
 	for _, e := range rows {
-		if e.subject != nil {
-			all = append(all, &inquiry{question: *e.subject, row: e, time: e.Time})
+		if e.causeQuery != nil {
+			all = append(all, &inquiry{causeQuery: *e.causeQuery, row: e, time: e.Time})
 		}
 	}
 	r.mu.Unlock()

@@ -64,7 +64,7 @@ func (r *Recorder) saveCheckpoint(stopped time.Time) error {
 	return os.Rename(next, r.checkpointPath())
 }
 
-// load reads the list of files once, and records what was missed since the previous daemon. It needs the turn.
+// load reads the list of files once, and records what was missed since the previous daemon. The caller holds ioLock.
 func (r *Recorder) load() {
 	if r.loaded {
 		return

@@ -75,7 +75,7 @@ func (r *Recorder) followClockLocked() time.Time {
 		r.endPeriodLocked(w, expected)
 		w.period.Time, w.checked, w.listed = now, now, now
 		w.active.since, w.previous = now, rules{}
-		w.active.epoch++
+		w.active.version++
 	}
 	return now
 }

@@ -23,7 +23,8 @@ func (r *Recorder) Progress() Progress {
 	return r.progress
 }
 
-// publishProgress needs the turn. complete means that no row up to the end of the last batch is only in memory.
+// publishProgress publishes how far the files are written. The caller holds ioLock.
+// complete means that no row up to the end of the last batch is only in memory.
 func (r *Recorder) publishProgress(complete bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -33,7 +34,7 @@ func (r *Recorder) publishProgress(complete bool) {
 	}
 }
 
-// oldest returns the time from which the node has the rows of a kind. It needs the turn.
+// oldest returns the time from which the node has the rows of a kind. The caller holds ioLock.
 func (r *Recorder) oldest(kind string) time.Time {
 	stream := map[string]int{api.RecordCalls: callStream, api.RecordChanges: changeStream, api.RecordProtection: protectionStream}[kind]
 	return ordered.Later(r.born, r.Streams[stream].RemovedUntil())

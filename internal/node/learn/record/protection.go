@@ -49,7 +49,7 @@ type rules struct {
 	set          *policy.Set
 	mode         policy.Mode
 	quarantined  bool
-	epoch        uint64    // counts the changes that concerned the workload
+	version      uint64    // counts the changes that concerned the workload
 	since, until time.Time // as confirmed; zero for the first rules and for the active ones
 
 	// The writes that these confirmed began earlier, and the kernel may have had the new rules from then on.
@@ -120,7 +120,7 @@ func lacksRules(w *identity.Workload) bool {
 	return !w.Local && w.Source == identity.SourceKube && state.Runs(w) && !w.Unready
 }
 
-// follow begins a new epoch if the mode or a policy of the workload has changed.
+// follow begins a new version if the mode or a policy of the workload has changed.
 func (w *workload) follow(c dataplane.Confirmed, now time.Time) {
 	if now.Sub(w.previous.until).Abs() > 2*dataplane.UsageEvery {
 		w.previous = rules{}
@@ -132,7 +132,7 @@ func (w *workload) follow(c dataplane.Confirmed, now time.Time) {
 		began := ordered.Later(stamp(now.Add(-c.Age)), w.active.since)
 		w.previous = w.active
 		w.previous.until, w.previous.earliestUntil = now, began
-		w.active = rules{epoch: w.active.epoch + 1, since: now, earliestSince: began}
+		w.active = rules{version: w.active.version + 1, since: now, earliestSince: began}
 	}
 	w.active.set, w.active.mode, w.active.quarantined = c.Policies, c.Mode, c.Quarantined
 }

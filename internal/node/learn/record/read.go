@@ -82,8 +82,8 @@ func (r *Recorder) Read(ctx context.Context, q api.RecordQuery) (out api.Records
 // snapshot brings the rows in memory up to date, and copies those that a query needs.
 func (r *Recorder) snapshot(ctx context.Context, filter *history.Filter) (s snapshot, err error) {
 	select {
-	case r.turn <- struct{}{}:
-		defer func() { <-r.turn }()
+	case r.ioLock <- struct{}{}:
+		defer func() { <-r.ioLock }()
 	case <-ctx.Done():
 		return s, api.Errorf(api.NotReady, "the history is busy; its disk may be slow")
 	}

@@ -46,8 +46,8 @@ type Recorder struct {
 	dir     string
 	wake    chan struct{} // size 1: there are rows to write
 
-	// turn is a lock that a query can stop waiting for. It is held during I/O, and is taken before mu.
-	turn chan struct{}
+	// ioLock is a lock that a query can stop waiting for. It is held during I/O, and is taken before mu.
+	ioLock chan struct{}
 	writer
 
 	mu        sync.Mutex // never held during I/O
@@ -105,7 +105,7 @@ func New(e env.Env, desired *desired.State) *Recorder {
 		desired:   desired,
 		dir:       filepath.Join(e.Config.StateDir, "history", formatVersion),
 		wake:      make(chan struct{}, 1),
-		turn:      make(chan struct{}, 1),
+		ioLock:    make(chan struct{}, 1),
 		workloads: map[string]*workload{},
 		origin:    origin{Fresh: true, Found: map[string]string{}, Started: map[string]time.Time{}},
 		Streams: []Stream{
@@ -189,7 +189,7 @@ func (r *Recorder) nextBatch() <-chan time.Time {
 }
 
 func (r *Recorder) withTurn(do func()) {
-	r.turn <- struct{}{}
-	defer func() { <-r.turn }()
+	r.ioLock <- struct{}{}
+	defer func() { <-r.ioLock }()
 	do()
 }

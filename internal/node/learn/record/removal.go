@@ -25,7 +25,7 @@ func (r *Recorder) RulesRemoved(by downtime.Order) {
 }
 
 // recordRemoval records the change, and an open period for the workloads of the previous daemon and of this one. If it is
-// unknown when one of them ran, its period is the whole time. It needs the turn.
+// unknown when one of them ran, its period is the whole time. The caller holds ioLock.
 func (r *Recorder) recordRemoval(previous checkpoint) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -41,7 +41,7 @@ func (r *Recorder) lastRow(stream int) time.Time {
 }
 
 // recordRestore reports whether the files have changes after a checkpoint that the store lacks. If so, it records
-// their reversal. It needs the turn.
+// their reversal. The caller holds ioLock.
 func (r *Recorder) recordRestore(stored transition, checkpoint time.Time) bool {
 	var later []api.RecordedChange
 	complete := true

@@ -14,7 +14,7 @@ import (
 // maxDescribed limits the changes that are kept in memory while the disk fails.
 const maxDescribed = 32
 
-// writer is the state that the turn guards.
+// writer is the state that ioLock guards.
 type writer struct {
 	loaded    bool
 	started   time.Time // when this process began to record
@@ -27,7 +27,7 @@ type writer struct {
 	callsErr  error                  // of the last batch
 }
 
-// write stores the queued rows, and with endBatch the calls. It needs the turn.
+// write stores the queued rows, and with endBatch the calls. The caller holds ioLock.
 func (r *Recorder) write(endBatch bool) {
 	r.load()
 	r.describeChanges()
