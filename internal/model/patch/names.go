@@ -198,7 +198,12 @@ func (b *Builder) service(name string) (permit.End, error) {
 		b.Notef("%s is not deployed yet, so its rules apply to that exact name", name)
 		return permit.End{Workload: b.source.Services.Workloads(future)[0]}, nil
 	case err != nil:
-		return permit.End{}, api.Errorf(api.NotFound, "service %s is not known, so nothing was changed; %s", name, unresolved.Hint())
+		hint := unresolved.Hint()
+		isAllow := !b.request.Deny && len(b.request.Calls) > 0
+		if isAllow && len(unresolved.Candidates) == 0 {
+			hint += "; if it has not started yet, add --future"
+		}
+		return permit.End{}, api.Errorf(api.NotFound, "service %s is not known, so nothing was changed; %s", name, hint)
 	}
 	return permit.EndOf(view, resolve.PodPeer(b.source.Services.Members(m)[0]), 0, nil), nil
 }

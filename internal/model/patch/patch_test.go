@@ -149,6 +149,8 @@ func TestIntents(t *testing.T) {
 		{"a Deny rule", native("p", db+", ingress: [{action: Deny}]"), allow,
 			"shop/web → shop/db TCP/5432: rule shop/p ingress[0] (random.yaml:4:57) denies it; edit that rule", ""},
 		{"a typo", closedWeb, "allow shop/web shop/cahce 1", "service shop/cahce is not known, so nothing was changed; did you mean shop/cache?", ""},
+		{"a service that has not started", closedWeb, "allow shop/debugger shop/db 1",
+			"service shop/debugger is not known, so nothing was changed; list services with: bulkhead mode; if it has not started yet, add --future", ""},
 		{"an internal name", closedWeb, "allow shop/web db.shop.svc 80", "db.shop.svc is a name inside the cluster; did you mean shop/db?", ""},
 
 		{"a named port", portable("p", db+", ingress: [{"+fromWeb+", ports: [{port: sql}]}]"), deny, "p" + closes, ""},
