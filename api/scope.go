@@ -100,10 +100,14 @@ func NamespaceOf(ctx context.Context) string {
 
 type reportsSinceKey struct{}
 
+// maxReportAge limits the age of the reports on which a command decides. A report can change although its node publishes
+// nothing, for example if the node fails to write its rules.
+const maxReportAge = time.Minute
+
 // WithReportsSince returns a context whose calls may reuse the reports that the daemon has requested from other nodes since
-// a time, but at most a minute ago, so that the calls of one command share one survey. The daemon still asks the nodes that
-// have published a change, those on which a previewed change could deny a call, and those whose rules are not confirmed. Older
-// daemons always ask all nodes.
+// a time, so that the calls of one command share one survey. A [Client] accepts them for at most a minute. The daemon still asks
+// the nodes that have published a change, those on which a previewed change could deny a call, and those whose rules are not
+// confirmed. Older daemons always ask all nodes.
 func WithReportsSince(ctx context.Context, since time.Time) context.Context {
 	return context.WithValue(ctx, reportsSinceKey{}, since)
 }
@@ -116,7 +120,7 @@ func ReportsSince(ctx context.Context) (time.Time, bool) {
 
 func sendScope(req *http.Request) {
 	if since, ok := ReportsSince(req.Context()); ok { // an age is independent of the daemon's clock
-		req.Header.Set(HeaderMaxAge, time.Since(since).Truncate(time.Millisecond).String())
+		req.Header.Set(HeaderMaxAge, min(time.Since(since), maxReportAge).Truncate(time.Millisecond).String())
 	}
 	if namespace := NamespaceOf(req.Context()); namespace != "" && req.URL.Path == PathPreview {
 		req.Header.Set(HeaderNamespace, url.PathEscape(namespace))

@@ -59,7 +59,7 @@ func TestOpenAPI(t *testing.T) {
 			api.HeaderNodes: header(api.HeaderNodes, "A node name, or * for all nodes. Calls that report a node's own data then cover those nodes, "+
 				"and the response header "+api.HeaderCoverage+" names the ones that did not answer."),
 			api.HeaderNamespace: header(api.HeaderNamespace, "A namespace, URL-encoded. The preview of a change within it reports only on that namespace."),
-			api.HeaderMaxAge:    header(api.HeaderMaxAge, "A duration, such as 5s. The daemon may reuse reports of other nodes up to that age, and at most for a minute."),
+			api.HeaderMaxAge:    header(api.HeaderMaxAge, "A duration, such as 5s. The daemon may reuse reports of other nodes up to that age, unless the node has published a change since."),
 		}},
 	}, "", "  ")
 	if err != nil {

@@ -74,7 +74,7 @@ func TestSimulateAgreesWithDaemon(t *testing.T) {
 		Client: client.Addr, Server: host.Addr, Protocol: identity.TCP, Port: 443, Count: 1,
 	}, client, host, nil)
 	wait.Until(t, "the declared dependencies", func() (any, bool) {
-		got := n.Query.Survey(t.Context(), nil).Unseen
+		got := n.Query.Known(t.Context()).Unseen
 		return got, len(got) == 3
 	})
 	graph, err := n.Query.Graph(t.Context())

@@ -29,6 +29,9 @@ type Report struct {
 	Missing    string       `json:"-"`          // why the node did not answer
 }
 
+// HasProblems reports whether the report is incomplete, so that [fanout.Recent] reuses it only briefly.
+func (r Report) HasProblems() bool { return len(r.Gaps) > 0 || r.Unread != "" }
+
 // ServiceReport describes the local workloads of a service.
 type ServiceReport struct {
 	Service   identity.Service

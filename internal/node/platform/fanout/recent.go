@@ -12,15 +12,17 @@ import (
 )
 
 const (
-	// maxReuse limits the age of a reused response. A report can change although its node publishes nothing, for example if
-	// the node fails to write its rules.
-	maxReuse = time.Minute
 	// maxFailureReuse limits the age of a reused failure, which keeps a node that hangs from delaying each request of a command.
 	maxFailureReuse = 2 * Deadline
+	// maxProblemReuse limits the age of a reused response that reports a problem, because nothing announces its end.
+	maxProblemReuse = time.Minute
+	pruneEvery      = time.Minute
 )
 
-// Recent has the latest response of each node to one query, for the requests that accept it; see [api.WithReportsSince].
-// The responses are shared, and must not be modified. The zero value is empty.
+var errNoResponse = errors.New("it has not responded yet")
+
+// Recent has the latest response of each present node to one query, for the requests that accept it; see
+// [api.WithReportsSince]. The responses are shared, and must not be modified. The zero value is empty.
 type Recent[A any] struct {
 	mu     sync.Mutex
 	byNode map[string]outcome[A]
@@ -38,36 +40,42 @@ func (o outcome[A]) expired() bool {
 	if o.err != nil {
 		return time.Since(o.asked) > maxFailureReuse
 	}
-	return time.Since(o.asked) > maxReuse
+	v, canHaveProblems := any(o.value).(interface{ HasProblems() bool })
+	return canHaveProblems && v.HasProblems() && time.Since(o.asked) > maxProblemReuse
 }
 
-// Get returns the latest response of a node if ctx accepts it and the node has published no change since. Otherwise it calls
-// ask.
+// Get returns the latest response of a node if ctx accepts it and the node has published no change since, or if ctx does not
+// ask that node. Otherwise it calls ask.
 func (r *Recent[A]) Get(ctx context.Context, h *Hub, node string, ask func() (A, error)) (A, error) {
 	published := h.published(node)
 	r.mu.Lock()
-	o := r.byNode[node]
+	o, found := r.byNode[node]
 	r.mu.Unlock()
-	if !o.expired() && o.published == published && accepts(ctx, node, o.asked) {
+	asks := Asks(ctx, node)
+	switch {
+	case !asks && !found:
+		return o.value, errNoResponse
+	case !asks, found && !o.expired() && o.published == published && accepts(ctx, node, o.asked):
 		return o.value, o.err
 	}
 
 	o.asked, o.published = time.Now(), published
 	o.value, o.err = ask()
 	if !errors.Is(ctx.Err(), context.Canceled) { // that says nothing about the node
-		r.put(node, o)
+		r.put(h, node, o)
 	}
 	return o.value, o.err
 }
 
-func (r *Recent[A]) put(node string, o outcome[A]) {
+func (r *Recent[A]) put(h *Hub, node string, o outcome[A]) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.byNode == nil {
 		r.byNode = map[string]outcome[A]{}
 	}
-	if time.Since(r.pruned) > maxReuse { // so the map has only recent members
-		maps.DeleteFunc(r.byNode, func(_ string, o outcome[A]) bool { return o.expired() })
+	if time.Since(r.pruned) > pruneEvery {
+		roster := h.Roster()
+		maps.DeleteFunc(r.byNode, func(node string, _ outcome[A]) bool { return roster.members[node] != NodePresent })
 		r.pruned = time.Now()
 	}
 	if !o.asked.Before(r.byNode[node].asked) {
@@ -101,7 +109,16 @@ func accepts(ctx context.Context, node string, asked time.Time) bool {
 	return reuses && !fresh[node] && !asked.Before(since)
 }
 
-// Repeated returns the context for a query that the daemon repeats by itself. It accepts every response that may be reused.
-func Repeated(ctx context.Context) context.Context {
-	return api.WithReportsSince(ctx, time.Now().Add(-maxReuse))
+type asksKey struct{}
+
+// Asking returns a context that asks only the selected nodes for a response that can be reused. For any other node it uses the
+// latest response, whatever its age.
+func Asking(ctx context.Context, selected func(node string) bool) context.Context {
+	return context.WithValue(ctx, asksKey{}, selected)
+}
+
+// Asks reports whether a context selects a node; see [Asking].
+func Asks(ctx context.Context, node string) bool {
+	selected, limited := ctx.Value(asksKey{}).(func(string) bool)
+	return !limited || selected(node)
 }

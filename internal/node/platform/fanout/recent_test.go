@@ -2,7 +2,9 @@ package fanout
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"maps"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -44,13 +46,40 @@ func TestReuse(t *testing.T) {
 		expect(command, "its second", 1)
 		expect(WithFresh(command, map[string]bool{"node7": true}), "one that needs a node", 2)
 
-		time.Sleep(maxReuse / 2)
-		expect(Repeated(t.Context()), "a repeated request", 1)
+		time.Sleep(24 * time.Hour)
+		expect(command, "a repeated request", 1)
 		versions["node7"] = gossip.Version{Seq: 1}
-		expect(Repeated(t.Context()), "after a node has published a change", 2)
-		expect(Repeated(t.Context()), "the next one", 1)
-		time.Sleep(maxReuse)
-		expect(Repeated(t.Context()), "after all responses have expired", 1000)
+		expect(Asking(command, func(string) bool { return false }), "one that asks no other node", 1)
+		expect(command, "after a node has published a change", 2)
+		expect(command, "the next one", 1)
+		expect(api.WithReportsSince(t.Context(), time.Now().Add(-time.Minute)), "after all other responses have expired", 999)
+	})
+}
+
+type incomplete bool
+
+func (i incomplete) HasProblems() bool { return bool(i) }
+
+func TestLimitsOfReuse(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		hub, ctx := hubAmong(2), api.WithReportsSince(t.Context(), time.Now())
+		var recent Recent[incomplete]
+		asked := map[string]int{}
+		get := func(ctx context.Context, node string) error {
+			_, err := recent.Get(ctx, hub, node, func() (incomplete, error) { asked[node]++; return node == "node1", nil })
+			return err
+		}
+		if err := get(Asking(ctx, func(string) bool { return false }), "node0"); err == nil {
+			t.Error("a node that was never asked counts as having responded")
+		}
+
+		for range 3 {
+			_ = errors.Join(get(ctx, "node0"), get(ctx, "node1"), get(ctx, "removed"))
+			time.Sleep(2 * time.Minute)
+		}
+		if want := map[string]int{"node0": 1, "node1": 3, "removed": 3}; !maps.Equal(asked, want) {
+			t.Errorf("got the requests %v, want %v", asked, want)
+		}
 	})
 }
 

@@ -49,6 +49,7 @@ type Ledger struct {
 	mu      sync.Mutex      // also guards the tables
 	sums    [buckets]uint64 // the XOR of the records' sums
 	dirty   map[entryID]bool
+	pulled  map[uint64]bool // the sums of the copies that CatchUp has merged
 	updates updateQueue
 	dropped int // records that exceeded a limit since the last save
 }

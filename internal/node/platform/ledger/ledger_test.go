@@ -81,6 +81,14 @@ func TestNewsAndPull(t *testing.T) {
 	if b.CatchUp(t.Context(), map[uint64]string{a.Sum(): "peer", 0: "earlier release"}); b.pulls > 0 {
 		t.Error("an equal or empty copy was pulled")
 	}
+	b.notes.AddLocal("later", note{Text: "x"})
+	if b.CatchUp(t.Context(), map[uint64]string{a.Sum(): "peer"}); b.pulls > 0 {
+		t.Error("the copy of a reused response was pulled again")
+	}
+	a.notes.AddLocal("new", note{Text: "x"})
+	if b.CatchUp(fanout.Asking(t.Context(), func(string) bool { return false }), map[uint64]string{a.Sum(): "peer"}); b.pulls > 0 {
+		t.Error("a query that asks no node has pulled a copy")
+	}
 }
 
 func TestLimitsAndRestart(t *testing.T) {

@@ -89,18 +89,34 @@ func (l *Ledger) Sum() (sum uint64) {
 	return sum
 }
 
+// maxPulled limits the copies that CatchUp remembers.
+const maxPulled = 4096
+
 // CatchUp pulls the copies that differ from this one, so that a node that has just joined answers like the others.
-// nodes has a node for each [Ledger.Sum] that the responses to a query have reported.
+// nodes has a node for each [Ledger.Sum] that the responses to a query have reported. Responses are reused, so it pulls
+// each copy only once.
 func (l *Ledger) CatchUp(ctx context.Context, nodes map[uint64]string) {
 	if l == nil {
 		return
 	}
 	own := l.Sum()
-	maps.DeleteFunc(nodes, func(sum uint64, _ string) bool { return sum == 0 || sum == own })
-	list := slices.Collect(maps.Values(nodes))
-	fanout.Each(ctx, list[:min(len(list), maxCatchUps)], func(ctx context.Context, node string) {
-		if err := l.Pull(ctx, node); err != nil {
-			l.log.Warn("records of removed nodes may be incomplete", "node", node, "err", err)
+	l.mu.Lock()
+	maps.DeleteFunc(nodes, func(sum uint64, node string) bool {
+		return sum == 0 || sum == own || l.pulled[sum] || !fanout.Asks(ctx, node)
+	})
+	l.mu.Unlock()
+
+	sums := slices.Collect(maps.Keys(nodes))
+	fanout.Each(ctx, sums[:min(len(sums), maxCatchUps)], func(ctx context.Context, sum uint64) {
+		if err := l.Pull(ctx, nodes[sum]); err != nil {
+			l.log.Warn("records of removed nodes may be incomplete", "node", nodes[sum], "err", err)
+			return
 		}
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		if l.pulled == nil || len(l.pulled) >= maxPulled {
+			l.pulled = map[uint64]bool{}
+		}
+		l.pulled[sum] = true
 	})
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/dataplane/helddenial"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/desired"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/fanout"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/routine"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 	"github.com/bulkhead-firewall/bulkhead/policy/lint"
 )
@@ -97,15 +98,50 @@ func (q *Service) plannedFor(p *desired.Plan, recorded []flow.Edge) []flow.Edge 
 	})
 }
 
-// AffectedNodes returns the nodes of the services whose calls a plan may begin to deny, in any mode.
-func (q *Service) AffectedNodes(p *change.Plan) map[string]bool {
-	return affectedNodes(p, q.Index.View(), func(identity.Service) bool { return true })
+// AffectedNodes returns the nodes of the services whose calls a plan may begin to deny, in any mode, and the nodes of all
+// services in their namespaces.
+func (q *Service) AffectedNodes(p *change.Plan) (affected, nearby map[string]bool) {
+	view := q.Index.View()
+	namespaces := map[string]bool{}
+	affected = affectedNodes(p, view, func(s identity.Service) bool {
+		namespaces[s.Namespace] = true
+		return true
+	})
+	nearby = map[string]bool{}
+	for _, w := range view.Workloads {
+		if !w.HostNetwork && namespaces[w.Namespace] {
+			nearby[w.Node] = true
+		}
+	}
+	return affected, nearby
 }
 
-// Survey returns the evidence that gossip does not carry, for a caller that needs it repeatedly. It asks the fresh nodes and
-// those whose reports are outdated, and can take seconds if one does not respond.
-func (q *Service) Survey(ctx context.Context, fresh map[string]bool) *impact.Evidence {
-	return q.survey(fanout.WithFresh(fanout.Repeated(ctx), fresh), true)
+// Poll asks some nodes for their reports, for [Service.Known]. It calls done once for each, when the node has responded or failed.
+func (q *Service) Poll(ctx context.Context, nodes []string, done func(node string)) {
+	roster, report := q.Hub.Roster(), q.Cluster.Reporter()
+	fanout.Each(ctx, nodes, func(ctx context.Context, node string) {
+		defer done(node)
+		if node != q.Config.Node && roster.Of(node) == fanout.NodePresent { // failures are kept like responses
+			routine.All(ctx,
+				func(ctx context.Context) { _, _ = report(ctx, node) },
+				func(ctx context.Context) { _, _ = q.calls.lookups.Ask(ctx, node, struct{}{}) })
+		}
+	})
+}
+
+// Sweep is like Poll for the nodes whose reports are missing or outdated, except those that are being polled.
+func (q *Service) Sweep(ctx context.Context, polled map[string]bool) {
+	others := fanout.Asking(ctx, func(node string) bool { return !polled[node] })
+	var running sync.WaitGroup
+	running.Go(func() { q.Cluster.Survey(others) })
+	running.Go(func() { _, _, _ = q.gatherLookups(others) })
+	q.Protection.All(ctx) // Poll does not ask for it
+	running.Wait()
+}
+
+// Known returns the evidence that gossip does not carry, from the latest report of each node. It asks no other node.
+func (q *Service) Known(ctx context.Context) *impact.Evidence {
+	return q.survey(fanout.Asking(ctx, func(string) bool { return false }), true)
 }
 
 func (q *Service) survey(ctx context.Context, withLookups bool) *impact.Evidence {

@@ -2,9 +2,10 @@ package webhook
 
 import (
 	"context"
-	"maps"
+	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -12,6 +13,7 @@ import (
 	admissionv1 "k8s.io/api/admission/v1"
 
 	"github.com/bulkhead-firewall/bulkhead/internal/model/impact"
+	"github.com/bulkhead-firewall/bulkhead/internal/rpc"
 	_ "github.com/bulkhead-firewall/bulkhead/internal/testkit/bubbles"
 )
 
@@ -28,31 +30,81 @@ func TestBusyWorkersDoNotDelayTheResponse(t *testing.T) {
 	})
 }
 
+// cluster counts the work of surveys. The node "hung" never responds.
+type cluster struct {
+	known func() *impact.Evidence
+	hung  bool // sweeps do not end
+
+	mu              sync.Mutex
+	polls           []string
+	sweeps, surveys int
+}
+
+func (c *cluster) Poll(ctx context.Context, nodes []string, done func(string)) {
+	c.mu.Lock()
+	c.polls = append(c.polls, strings.Join(slices.Sorted(slices.Values(nodes)), "+"))
+	c.mu.Unlock()
+	rpc.Each(nodes, func(_ int, node string) {
+		if node == "hung" {
+			<-ctx.Done()
+		}
+		done(node)
+	})
+}
+
+func (c *cluster) Sweep(ctx context.Context, _ map[string]bool) {
+	c.sweeps++
+	if c.hung {
+		<-ctx.Done()
+	}
+}
+
+func (c *cluster) Known(context.Context) *impact.Evidence {
+	c.surveys++
+	if c.known != nil {
+		return c.known()
+	}
+	return &impact.Evidence{}
+}
+
+func (c *cluster) start(t *testing.T) *surveys {
+	s := newSurveys(c)
+	go s.run(t.Context())
+	return s
+}
+
+func set(nodes ...string) map[string]bool {
+	out := map[string]bool{}
+	for _, node := range nodes {
+		out[node] = true
+	}
+	return out
+}
+
 func TestPreviewsShareASlowSurvey(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		answer := make(chan *impact.Evidence)
-		collect := func(context.Context, map[string]bool) *impact.Evidence { return <-answer }
-		s := surveys{collect: collect, requests: make(chan *survey, 1)}
-		go s.run(t.Context())
+		c := &cluster{known: func() *impact.Evidence { return <-answer }}
+		s := c.start(t)
 		begin := time.Now()
 		for range 3 {
-			if _, current := s.recent(t.Context(), map[string]bool{"n1": true}); current || time.Since(begin) != surveyWait { // the clock is simulated
-				t.Fatalf("waited %v for a node that does not respond", time.Since(begin))
+			if _, current := s.recent(t.Context(), set("n1"), nil); current || time.Since(begin) != combineWait { // the clock is simulated
+				t.Fatalf("waited %v for a survey that does not end", time.Since(begin))
 			}
 		}
 		late := &impact.Evidence{}
 		answer <- late
 		synctest.Wait()
-		if got, current := s.recent(t.Context(), map[string]bool{"n1": true}); got != late || !current {
+		if got, current := s.recent(t.Context(), set("n1"), nil); got != late || !current {
 			t.Error("a recent survey was not reused")
 		}
 		time.Sleep(2 * surveyReuse)
-		if got, current := s.recent(t.Context(), map[string]bool{"n1": true}); got != late || current {
+		if got, current := s.recent(t.Context(), set("n1"), nil); got != late || current {
 			t.Error("the previous survey was not used while the next one is late")
 		}
 		answer <- &impact.Evidence{}
 		synctest.Wait()
-		if got, _ := s.recent(t.Context(), map[string]bool{"n1": true}); got == nil || got == late {
+		if got, _ := s.recent(t.Context(), set("n1"), nil); got == nil || got == late {
 			t.Error("an old survey was not repeated")
 		}
 	})
@@ -60,43 +112,53 @@ func TestPreviewsShareASlowSurvey(t *testing.T) {
 
 func TestBurstAsksEachAffectedNodeOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var asked []string
-		collect := func(_ context.Context, fresh map[string]bool) *impact.Evidence {
-			asked = append(asked, strings.Join(slices.Sorted(maps.Keys(fresh)), "+"))
-			return &impact.Evidence{}
-		}
-		s := surveys{collect: collect, requests: make(chan *survey, 1)}
-		go s.run(t.Context())
-
+		c := &cluster{}
+		s := c.start(t)
 		for range 2 {
-			for _, nodes := range []map[string]bool{{"a": true}, {"a": true, "b": true, "c": true}, {"a": true}, nil, {"c": true}} {
-				if _, current := s.recent(t.Context(), nodes); !current {
+			for _, nodes := range []map[string]bool{set("a"), set("a", "b", "c"), set("a"), nil, set("c")} {
+				if _, current := s.recent(t.Context(), nodes, nodes); !current {
 					t.Errorf("the survey for %v is late", nodes)
 				}
 			}
-			time.Sleep(surveyReuse + time.Millisecond)
+			time.Sleep(pollReuse + time.Millisecond)
 		}
-		if want := []string{"a", "b+c", "a", "b+c"}; !slices.Equal(asked, want) {
-			t.Errorf("asked %q, want %q", asked, want)
+		if want := []string{"a", "b+c", "a", "b+c"}; !slices.Equal(c.polls, want) || c.surveys != 4 {
+			t.Errorf("asked %q for %d surveys, want %q for 4", c.polls, c.surveys, want)
 		}
 	})
 }
 
-func TestHungNodeDelaysOnlyItsPreviews(t *testing.T) {
+func TestObjectsOfANamespaceShareOneSurvey(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		collect := func(ctx context.Context, fresh map[string]bool) *impact.Evidence {
-			if fresh["hung"] {
-				<-ctx.Done()
-			}
-			return &impact.Evidence{}
+		var nodes []string
+		for i := range 50 {
+			nodes = append(nodes, fmt.Sprint("n", i))
 		}
-		s := surveys{collect: collect, requests: make(chan *survey, 1)}
-		go s.run(t.Context())
+		c := &cluster{}
+		s := c.start(t)
+		for _, node := range nodes {
+			if _, current := s.recent(t.Context(), set(node), set(nodes...)); !current {
+				t.Errorf("the survey for %s is late", node)
+			}
+			time.Sleep(20 * time.Millisecond)
+		}
+		if len(c.polls) != 1 || c.sweeps != 1 || c.surveys != 1 {
+			t.Errorf("%d polls, %d sweeps and %d surveys, want one of each", len(c.polls), c.sweeps, c.surveys)
+		}
+	})
+}
 
-		for _, node := range []string{"a", "hung", "a"} {
-			if _, current := s.recent(t.Context(), map[string]bool{node: true}); current != (node == "a") {
+func TestHungNodeHoldsBackOnlyItsPreviews(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := &cluster{hung: true}
+		s := c.start(t)
+		for _, node := range []string{"a", "hung", "a", "b", "hung", "c"} {
+			if _, current := s.recent(t.Context(), set(node), set(node, "hung")); current != (node != "hung") {
 				t.Errorf("the survey for node %s: current is %v", node, current)
 			}
+		}
+		if want := []string{"a+hung", "b", "c"}; !slices.Equal(c.polls, want) || c.sweeps != 1 {
+			t.Errorf("asked %q with %d sweeps, want %q with 1", c.polls, c.sweeps, want)
 		}
 	})
 }

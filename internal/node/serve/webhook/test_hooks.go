@@ -15,5 +15,5 @@ func GenerateCredentials(host string, now time.Time) (map[string][]byte, error) 
 
 // Effects returns the warnings for a finished plan that changes policies of a namespace.
 func Effects(w *Webhook, ctx context.Context, namespace string, p *change.Plan) []string {
-	return w.describe(&request{object: &live.Object{Namespace: namespace}}, p, w.query.Survey(ctx, nil), true, "would")
+	return w.describe(&request{object: &live.Object{Namespace: namespace}}, p, w.query.Known(ctx), true, "would")
 }

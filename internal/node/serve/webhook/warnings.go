@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"reflect"
 	"slices"
 	"strconv"
 	"strings"
@@ -92,11 +93,26 @@ func (w *Webhook) plan(p *change.Plan, c *request) (shadow bool) {
 // the causes of an incomplete preview, which can name objects of other namespaces. would is the phrase that precedes
 // "deny" or "allow" in each warning.
 func (w *Webhook) effects(ctx context.Context, c *request, p *change.Plan, would string) []string {
-	if len(p.Diff)+len(p.Result.Modes) == 0 {
+	if len(p.Result.Modes) == 0 && !slices.ContainsFunc(p.Diff, hasEffect) {
 		return nil
 	}
-	survey, current := w.surveys.recent(ctx, w.query.AffectedNodes(p))
+	affected, nearby := w.query.AffectedNodes(p)
+	survey, current := w.surveys.recent(ctx, affected, nearby)
 	return w.describe(c, p, survey, current, would)
+}
+
+// hasEffect reports whether more changes than the labels and annotations of other tools, such as the version of a chart.
+func hasEffect(x state.PolicyChange) bool {
+	if x.Before == nil || x.After == nil || x.Before.From != x.After.From {
+		return true
+	}
+	essence := func(p *state.Policy) []any {
+		ours := maps.Collect(maps.All(p.Annotations))
+		maps.Copy(ours, p.Labels)
+		maps.DeleteFunc(ours, func(key, _ string) bool { return !strings.Contains(key, "bulkhead.dev/") })
+		return []any{p.Spec, ours}
+	}
+	return !reflect.DeepEqual(essence(x.Before), essence(x.After))
 }
 
 // describe is [Webhook.effects] for a given survey, which may not be current.

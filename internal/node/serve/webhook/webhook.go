@@ -51,7 +51,7 @@ type Webhook struct {
 	query      *query.Service
 
 	credentials atomic.Pointer[credentials] // nil until the Secret has valid ones
-	surveys     surveys
+	surveys     *surveys
 	previews    chan preview
 }
 
@@ -73,7 +73,7 @@ func New(e env.Env, desired *desired.State, kubernetes *kubesync.API, server *ht
 		kubernetes: kubernetes,
 		http:       server,
 		query:      query,
-		surveys:    surveys{collect: query.Survey, requests: make(chan *survey, 1)},
+		surveys:    newSurveys(query),
 		previews:   make(chan preview),
 	}
 }

@@ -37,10 +37,10 @@ func (c *Member) Survey(ctx context.Context) map[string]observe.Report {
 	}
 	var mu sync.Mutex
 	alive, down := c.Peers()
-	q := edgesRequest{Absent: c.absentOwners(), Report: true}
+	report := c.Reporter()
 	reports := map[string]observe.Report{}
 	fanout.Each(ctx, alive, func(ctx context.Context, node string) {
-		r, err := c.reports.Get(ctx, c.hub, node, func() (observe.Report, error) { return c.pullEdges(ctx, node, q) })
+		r, err := report(ctx, node)
 		if err != nil {
 			r = gap(fmt.Sprintf("it did not report its connections (%s)", fanout.Missing(node, err).Reason))
 		}
@@ -53,6 +53,16 @@ func (c *Member) Survey(ctx context.Context) map[string]observe.Report {
 			"if it is gone for good, run: " + command.ForgetNode(node).String())
 	}
 	return reports
+}
+
+// Reporter returns a function that fetches the current edges and the report of one other node.
+func (c *Member) Reporter() func(ctx context.Context, node string) (observe.Report, error) {
+	absent := sync.OnceValue(c.absentOwners)
+	return func(ctx context.Context, node string) (observe.Report, error) {
+		return c.reports.Get(ctx, c.hub, node, func() (observe.Report, error) {
+			return c.pullEdges(ctx, node, edgesRequest{Absent: absent(), Report: true})
+		})
+	}
 }
 
 // PublishedVersion returns the version of the workloads and alerts that this node has of another.

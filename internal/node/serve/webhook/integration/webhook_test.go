@@ -156,6 +156,20 @@ func TestIncompletePreview(t *testing.T) {
 	c.expect(t, "policies", "", dbPolicy("more", "enforce", "nobody"), "this preview is incomplete: the connections of some nodes are not fully known")
 }
 
+// In this cluster, every survey leads to a warning.
+func TestUnchangedObjectsNeedNoSurvey(t *testing.T) {
+	c := start(t, "apiVersion: v1\nkind: Node\nmetadata: {name: node2}", strings.Replace(nodetest.Pod("bank", "batch", 9), "node1", "node2", 1))
+	db := dbPolicy("db", "enforce", "api")
+	with := func(metadata string) string {
+		return strings.Replace(db, "metadata: {", "metadata: {"+metadata+", ", 1)
+	}
+
+	c.expect(t, "policies", db, db)
+	c.expect(t, "policies", "", db)
+	c.expect(t, "policies", db, with("labels: {helm.sh/chart: shop-2}, annotations: {example.com/commit: abc}"))
+	c.expect(t, "policies", db, with("annotations: {bulkhead.dev/note: abc}"), "this preview is incomplete")
+}
+
 func TestRequestsNeedTheToken(t *testing.T) {
 	c := start(t)
 	for path, want := range map[string]int{"/": http.StatusNotFound, "/preview/": http.StatusNotFound, c.path + "x": http.StatusNotFound, c.path: http.StatusBadRequest} {

@@ -12,7 +12,6 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/gossip"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
-	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/fanout"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -92,10 +91,11 @@ func TestRepeatedQueriesAskOnlyChangedNodes(t *testing.T) {
 			mode := other.Desired.Snapshot().Modes.Of(identity.Service{Namespace: "shop", Name: "web"})
 			return state.Report{Workloads: map[string]state.Rules{"shop/" + other.pod(): {Mode: mode}}}
 		})
+		opened := api.WithReportsSince(p.t.Context(), time.Now())
 		poll := func() int32 {
 			for range 10 {
 				time.Sleep(2 * time.Second)
-				asking.Protection.All(fanout.Repeated(p.t.Context()))
+				asking.Protection.All(opened)
 			}
 			return asked.Swap(0)
 		}
@@ -110,9 +110,44 @@ func TestRepeatedQueriesAskOnlyChangedNodes(t *testing.T) {
 		if got := poll(); got != 1 {
 			t.Errorf("a node that has published a change got %d requests, want 1", got)
 		}
-		time.Sleep(time.Minute)
+		time.Sleep(10 * time.Minute)
+		if got := poll(); got != 0 {
+			t.Errorf("a node at rest got %d requests after ten minutes, want none", got)
+		}
+		opened = api.WithReportsSince(p.t.Context(), time.Now().Add(-time.Minute))
 		if got := poll(); got != 1 {
-			t.Errorf("a node whose report is a minute old got %d requests, want 1", got)
+			t.Errorf("a node whose report is older than the query accepts got %d requests, want 1", got)
+		}
+	})
+}
+
+func TestKnownEvidenceNeedsNoNode(t *testing.T) {
+	simulate(t, func(p *pool) {
+		query, other := p.stable[0].Query, p.stable[1]
+		worker := p.join(p.next())
+		var asked atomic.Int32
+		other.Protection.Connect(func() state.Report {
+			asked.Add(1)
+			return state.Report{Workloads: map[string]state.Rules{"shop/" + other.pod(): {Mode: policy.Learn}}}
+		})
+		expectMissing := func(want int) {
+			t.Helper()
+			if ev := query.Known(p.t.Context()); len(ev.Gaps)+len(ev.Absences) != want {
+				t.Errorf("got %q and %v, want %d nodes without a report", ev.Gaps, ev.Absences, want)
+			}
+		}
+
+		expectMissing(2)
+		query.Poll(p.t.Context(), []string{other.name}, func(string) {})
+		expectMissing(1)
+		ctx := api.WithReportsSince(p.t.Context(), time.Now())
+		query.Sweep(ctx, map[string]bool{worker.name: true})
+		expectMissing(1)
+		query.Sweep(ctx, nil)
+		p.powerOff(worker) // a request would fail
+		expectMissing(0)
+		if got := asked.Load(); got != 1 {
+			t.Errorf("two sweeps asked a node %d times for its rules, want once", got)
 		}
 	})
 }
