@@ -3,18 +3,20 @@
 import { useRef } from 'preact/hooks';
 import type { Edge } from './api';
 import { marks, type Mark } from './Map';
-import { clock } from './text';
+import { ago, clock, words } from './text';
 
 interface Props {
   here: ReadonlySet<Mark>; // the marks of the map
   off: ReadonlySet<Mark>;
   onSwitch: (m: Mark) => void;
   edges: Edge[];
+  reported?: number; // the time of the oldest report of another node
+  onRenew: () => void;
   until?: number;
   onUntil: (t: number | undefined) => void;
 }
 
-export function Footer({ here, off, onSwitch, edges, until, onUntil }: Props) {
+export function Footer({ here, off, onSwitch, edges, reported, onRenew, until, onUntil }: Props) {
   const first = useRef(0);
   first.current = edges.reduce((t, e) => Math.min(t, Date.parse(e.first)), Date.now());
   const span = Date.now() - first.current;
@@ -33,6 +35,11 @@ export function Footer({ here, off, onSwitch, edges, until, onUntil }: Props) {
           </li>
         ))}
       </ul>
+      {reported !== undefined && (
+        <button class="link hint" title={`Ask all ${words.node}s now. Their connection counts can be 10 minutes old.`} onClick={onRenew}>
+          Other {words.node}s checked {Date.now() - reported < 120_000 ? 'recently' : ago(new Date(reported).toISOString())}
+        </button>
+      )}
       <label class="time">
         {until === undefined ? 'now' : clock(until)}
         <input

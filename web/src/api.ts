@@ -77,6 +77,17 @@ export async function gather<T>(path: string, body: unknown): Promise<{ value: T
   return { value: await answer.json(), missing: missing.map((m) => m.node) };
 }
 
+let reportsSince = Date.now() - 60_000;
+
+/** oldestReport is the time from which the daemon may reuse the reports of nodes. It advances only with renewReports. */
+export const oldestReport = () => reportsSince;
+
+/** renewReports makes the next requests ask the nodes whose reports are older than maxAge, in milliseconds. */
+export function renewReports(maxAge: number) {
+  reportsSince = Math.max(reportsSince, Date.now() - maxAge);
+}
+
 /** get lets the daemon reuse the reports of nodes that have published no change, because the map asks every few seconds. */
-export const get = async <T>(path: string): Promise<T> => (await call('GET', path, undefined, { 'Bulkhead-Max-Age': '1m' })).json();
+export const get = async <T>(path: string): Promise<T> =>
+  (await call('GET', path, undefined, { 'Bulkhead-Max-Age': `${Math.max(0, Date.now() - reportsSince)}ms` })).json();
 export const send = async <T>(path: string, body: unknown): Promise<T> => (await call('POST', path, body)).json();

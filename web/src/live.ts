@@ -1,7 +1,7 @@
 // What the daemon says, kept up to date while somebody looks.
 
 import { useEffect, useMemo, useRef, useState } from 'preact/hooks';
-import { get, type Alert, type Graph, type Status } from './api';
+import { get, oldestReport, renewReports, type Alert, type Graph, type Status } from './api';
 import { edgeID, withoutAcknowledged } from './model';
 import { learnNames } from './text';
 
@@ -10,11 +10,13 @@ export interface Live {
   status: Status;
   alerts: Alert[];
   at: number; // when it was asked for
+  reported: number; // no report of another node is older
   until?: number; // the time of an earlier graph
 }
 
 const restMin = 1000; // between two looks, in milliseconds
 const restMax = 2000; // without any event
+const reportAge = 60_000; // that is accepted after an action of the user
 
 /** deniedFor is how long a connection counts as denied just now, in milliseconds. */
 export const deniedFor = 60_000;
@@ -55,6 +57,7 @@ export function useLive() {
       busy = true;
       rest = restMax;
       const asked = Date.now();
+      const reported = oldestReport();
       try {
         const [observed, status, alerts] = await Promise.all([get<Graph>('graph'), get<Status>('status'), get<Alert[]>('alerts')]);
         if (gone) return;
@@ -67,7 +70,7 @@ export function useLive() {
           }
         }
         for (const [id, at] of denied.current) if (asked - at > deniedFor) denied.current.delete(id);
-        setLive({ graph, status, alerts, at: asked });
+        setLive({ graph, status, alerts, at: asked, reported });
         setError(undefined);
       } catch (e) {
         if (!gone) setError(e instanceof Error ? e.message : String(e));
@@ -91,10 +94,12 @@ export function useLive() {
       if (f.verdict === 'deny') denied.current.set(edgeID(f as never), Date.parse(f.time));
       within(restMin);
     };
+    const acted = () => renewReports(reportAge);
     const connect = () => {
       stream?.close();
       stream = undefined;
       if (document.hidden) return;
+      acted();
       stream = new EventSource('v1/flows?follow=true&limit=200'); // it connects again by itself
       stream.addEventListener('item', event);
       stream.onopen = () => within(restMin);
@@ -102,12 +107,14 @@ export function useLive() {
     };
     wake.current = () => within(0);
     document.addEventListener('visibilitychange', connect);
+    document.addEventListener('click', acted, true);
     connect();
     return () => {
       gone = true;
       clearTimeout(timer);
       stream?.close();
       document.removeEventListener('visibilitychange', connect);
+      document.removeEventListener('click', acted, true);
     };
   }, []);
 

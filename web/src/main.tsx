@@ -1,6 +1,6 @@
 import { render } from 'preact';
 import { useCallback, useEffect, useMemo, useRef, useState } from 'preact/hooks';
-import { get, type Edge, type File, type Preview, type ServiceMode } from './api';
+import { get, renewReports, type Edge, type File, type Preview, type ServiceMode } from './api';
 import { AlertsPanel, incidents, waits } from './Alerts';
 import { ClusterBars } from './Cluster';
 import { mapOf } from './denials';
@@ -123,6 +123,11 @@ function App() {
   const alerting = incidents(live.alerts.filter(waits));
   const alertsOf = (c: Card) => (c.kind === 'service' || c.kind === 'namespace' ? alerting.filter((a) => drawn.cardOf.get(a.worst.client.service) === c.id).length : 0);
   const node = live.graph.nodes.find((n) => n.name === selected) ?? live.graph.nodes.find((n) => selected !== undefined && drawn.cardOf.get(n.name) === selected);
+  const reported = until === undefined && (live.status.cluster?.alive ?? 1) > 1 ? live.reported : undefined;
+  const onRenew = () => {
+    renewReports(0);
+    actions.refresh();
+  };
 
   const page = (
     <div
@@ -176,7 +181,7 @@ function App() {
         {place.at === 'change' && <EditorPanel file={file} generation={present!.status.generation} onEdit={setFile} actions={actions} />}
         {place.at === 'history' && <HistoryPanel live={live} actions={actions} />}
       </main>
-      <Footer here={new Set(loading ? [] : legend)} off={off} onSwitch={onSwitch} edges={present!.graph.edges} until={until} onUntil={setUntil} />
+      <Footer here={new Set(loading ? [] : legend)} off={off} onSwitch={onSwitch} edges={present!.graph.edges} reported={reported} onRenew={onRenew} until={until} onUntil={setUntil} />
     </div>
   );
   return (
