@@ -1,7 +1,12 @@
 package cluster
 
 import (
+	"bytes"
 	"context"
+	"crypto/sha256"
+	"crypto/subtle"
+	"fmt"
+	"hash/crc32"
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
@@ -10,8 +15,15 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/rpc"
 )
 
-// positionWait limits how long status waits for another node.
-const positionWait = 2 * time.Second
+const (
+	// positionWait limits how long status waits for another node.
+	positionWait = 2 * time.Second
+	// positionParts is the number of parts into which a query divides the owners. The request has a hash of each, and the
+	// response omits those that are equal. Earlier releases send no hashes, and ignore them.
+	positionParts = 64
+	// omittedParts is the key in [position.NodeStates] that lists the omitted parts. No node has this name.
+	omittedParts = ""
+)
 
 // position is the replication state of a node.
 type position struct {
@@ -31,9 +43,62 @@ func (c *Member) position() position {
 	return p
 }
 
+func partOf(owner string) uint64 { return uint64(crc32.ChecksumIEEE([]byte(owner)) % positionParts) }
+
+// hashes returns eight bytes for each part.
+func (p *position) hashes() rpc.Raw {
+	out := make([]byte, 8*positionParts)
+	for owner, version := range p.NodeStates {
+		sum := sha256.Sum256(fmt.Append(nil, owner, " ", version))
+		part := out[8*partOf(owner):][:8]
+		subtle.XORBytes(part, part, sum[:8])
+	}
+	return out
+}
+
+// without returns a copy that lacks the owners in some parts.
+func (p position) without(parts []uint64) position {
+	var omitted [positionParts]bool
+	for _, i := range parts {
+		omitted[i%positionParts] = true
+	}
+	all := p.NodeStates
+	p.NodeStates = map[string][]uint64{}
+	for owner, version := range all {
+		if owner != omittedParts && !omitted[partOf(owner)] {
+			p.NodeStates[owner] = version
+		}
+	}
+	return p
+}
+
+// responseTo omits the parts that the sender of some hashes has too.
+func (p position) responseTo(theirs rpc.Raw) position {
+	mine := p.hashes()
+	if len(theirs) != len(mine) {
+		return p
+	}
+	var equal []uint64
+	for i := range uint64(positionParts) {
+		if bytes.Equal(mine[8*i:][:8], theirs[8*i:][:8]) {
+			equal = append(equal, i)
+		}
+	}
+	p = p.without(equal)
+	p.NodeStates[omittedParts] = equal
+	return p
+}
+
 // onPosition returns the position of this node.
-func (c *Member) onPosition(context.Context, string, rpc.Raw) (position, error) {
-	return c.position(), nil
+func (c *Member) onPosition(_ context.Context, _ string, hashes rpc.Raw) (position, error) {
+	return c.position().responseTo(hashes), nil
+}
+
+// compare returns the number of changes that the sender of a response lacks, and the number that p lacks.
+func (p *position) compare(response position) (behind, ahead uint64) {
+	omitted := response.NodeStates[omittedParts]
+	mine, theirs := p.without(omitted), response.without(omitted)
+	return mine.aheadOf(&theirs), theirs.aheadOf(&mine)
 }
 
 // aheadOf returns the number of changes that p has and another position lacks.
@@ -66,6 +131,7 @@ func (p *position) versionOf(owner string) (gossip.Version, bool) {
 // queryPositions fills in the replication state of live members.
 func (c *Member) queryPositions(ctx context.Context, members []api.ClusterMember) {
 	mine := c.position()
+	hashes := mine.hashes()
 	rows := make([]*api.ClusterMember, len(members))
 	for i := range members {
 		rows[i] = &members[i]
@@ -80,13 +146,12 @@ func (c *Member) queryPositions(ctx context.Context, members []api.ClusterMember
 		case m.State != string(gossip.Alive):
 			return
 		}
-		theirs, err := c.calls.position.Ask(ctx, m.Node, nil)
+		theirs, err := c.calls.position.Ask(ctx, m.Node, hashes)
 		if err != nil {
 			m.Error = fanout.Missing(m.Node, err).Reason
 			return
 		}
-		m.Behind = mine.aheadOf(&theirs)
-		m.Ahead = theirs.aheadOf(&mine)
+		m.Behind, m.Ahead = mine.compare(theirs)
 		m.Agrees = theirs.Keys == mine.Keys
 		m.Generation = theirs.Generation
 	})
