@@ -42,6 +42,10 @@ type memberInfo struct {
 	lastMessage time.Time
 	meta        []byte         // the last verified metadata
 	announced   netip.AddrPort // another address at which it was announced; see [clash]
+
+	// These are decoded from node when it changes, because every query lists the members.
+	program, trust string
+	speaks         int
 }
 
 // address returns the zero value for a node that is known only from the stored state.
@@ -59,7 +63,7 @@ const maxNodes = 20_000
 func (g *Cluster) Members() []Member {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	var out []Member
+	out := make([]Member, 0, len(g.nodes))
 	for name, info := range g.nodes {
 		m := Member{
 			Node:    name,
@@ -68,11 +72,9 @@ func (g *Cluster) Members() []Member {
 			Since:   info.since,
 			Heard:   info.lastMessage,
 			State:   g.State.Version(name, Endpoints),
-		}
-		if metadata, err := readMeta(info.node.Meta); err == nil {
-			m.Program = metadata.Version
-			m.Trust = hex.EncodeToString(metadata.Trust)
-			m.Speaks = int(info.node.DMax)
+			Program: info.program,
+			Trust:   info.trust,
+			Speaks:  info.speaks,
 		}
 		out = append(out, m)
 	}
@@ -137,6 +139,10 @@ func (g *Cluster) setStatus(n *memberlist.Node, s Status) {
 		g.log.Info("member", "node", n.Name, "is", s, "address", n.Address())
 	}
 	info.node = &copied
+	info.program, info.trust, info.speaks = "", "", 0
+	if metadata, err := readMeta(copied.Meta); err == nil {
+		info.program, info.trust, info.speaks = metadata.Version, hex.EncodeToString(metadata.Trust), int(copied.DMax)
+	}
 	g.count(n.Name, info, 1)
 	g.publishCounts()
 }

@@ -273,9 +273,11 @@ func Runs(w *identity.Workload) bool {
 // Counts reports whether a workload [Runs] and is not a pod that is shutting down. The Kubernetes API still lists such
 // a pod, as not ready, after its node has detached it.
 func (t *Table) Counts(w *identity.Workload) bool {
+	if !w.Unready {
+		return Runs(w)
+	}
 	report, queried := t.reports[NodeOf(t.State.View, w)]
-	answered := queried && report.Missing == ""
-	shuttingDown := w.Unready && answered && t.whyNoRules(w) != ""
+	shuttingDown := queried && report.Missing == "" && t.whyNoRules(w) != ""
 	return Runs(w) && !shuttingDown
 }
 
