@@ -13,8 +13,7 @@ type ObjectHistory struct {
 	Since   uint64         `json:"since"`   // all changes with a higher number are listed
 	Changes []ObjectChange `json:"changes"` // newest first
 
-	// Earlier has the recorded changes that precede Changes, newest first. Their numbers can exceed Since after a restart.
-	// They may be incomplete, so no rollback uses them.
+	// Earlier has the recorded changes up to Since, newest first. They may be incomplete, so no rollback uses them.
 	Earlier []ObjectChange `json:"earlier,omitempty"`
 }
 

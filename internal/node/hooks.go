@@ -111,9 +111,6 @@ func (n *Node) connectChanges() {
 		Alerts: n.Alerting.OfKind, CloseAlert: n.Alerting.Close, Synced: n.Kubernetes.Synced, Journal: n.Kubernetes.Journal,
 		Terminating: n.Kubernetes.Terminating,
 		Changes: func(ctx context.Context) api.ObjectHistory {
-			return n.Kubernetes.AgreeOnNumbers(n.Kubernetes.ObjectHistory(ctx))
-		},
-		AllChanges: func(ctx context.Context) api.ObjectHistory {
 			h, _ := n.Query.ObjectHistory(ctx) // it logs a failure to read, and still returns the current changes
 			return h
 		},

@@ -75,41 +75,41 @@ func TestChangeBeforeARestartIsEarlierWhateverItsNumber(t *testing.T) {
 	}
 }
 
-// newRestartedCluster returns a cluster whose numbers fell back at a restart. Another tool created the policies a and b before
-// it, in the changes since+3 and since+4, and then c and d, in since+2 and since+5.
+// newRestartedCluster returns a cluster whose numbers were ahead of the clock at a restart. Another tool created the policies
+// a and b before it, in the changes since-2 and since-1, and then c and d, in since+1 and since+2.
 func newRestartedCluster(t *testing.T) (c *cluster, since uint64) {
 	c = newCluster(t, dbPolicy("a", "api", ""), dbPolicy("b", "api", ""), dbPolicy("c", "api", ""), dbPolicy("d", "api", ""))
 	start := time.Now().Add(-time.Minute)
-	since = uint64(start.Unix())
+	since = uint64(start.Unix()) + 300
 	created := func(name string, number uint64, second time.Duration) api.ObjectChange {
 		edit := api.PolicyEdit{PolicyName: api.PolicyName{Kind: "Policy", Namespace: "shop", Name: name}}
-		return api.ObjectChange{Number: since + number, Time: start.Add(second * time.Second), Who: "flux", Policies: []api.PolicyEdit{edit}}
+		return api.ObjectChange{Number: number, Time: start.Add(second * time.Second), Who: "flux", Policies: []api.PolicyEdit{edit}}
 	}
 	c.objectHistory = &api.ObjectHistory{
 		Since:   since,
-		Changes: []api.ObjectChange{created("d", 5, 5), created("c", 2, 2)},
-		Earlier: []api.ObjectChange{created("b", 4, -1), created("a", 3, -2)},
+		Changes: []api.ObjectChange{created("d", since+2, 5), created("c", since+1, 2)},
+		Earlier: []api.ObjectChange{created("b", since-1, -1), created("a", since-2, -2)},
 	}
 	return c, since
 }
 
 func TestRollbackDoesNotCrossARestart(t *testing.T) {
 	c, since := newRestartedCluster(t)
-	for _, to := range []uint64{since + 3, since + 4} {
+	for _, to := range []uint64{since - 2, since - 1} {
 		_, err := c.client.Preview(t.Context(), api.ApplyRequest{Do: api.DoRollback, Generation: &to})
-		if err == nil || !strings.Contains(err.Error(), "has not followed all changes") {
-			t.Errorf("rollback to since+%d: got %v, want a refusal", to-since, err)
+		if err == nil || !strings.Contains(err.Error(), "the oldest to go back to is") {
+			t.Errorf("rollback to since-%d: got %v, want a refusal", since-to, err)
 		}
 	}
 
-	current := since + 2
+	current := since + 1
 	c.apply(api.ApplyRequest{Do: api.DoRollback, Generation: &current})
 	c.awaitPolicies("a enforce kubernetes api", "b enforce kubernetes api", "c enforce kubernetes api")
 }
 
 func TestChangesAroundARestartCanBeShown(t *testing.T) {
 	c, since := newRestartedCluster(t)
-	for _, row := range c.wantPolicyHistory(since+5, since+2, since+4, since+3) {
+	for _, row := range c.wantPolicyHistory(since+2, since+1, since-1, since-2) {
 		if g, err := c.client.Generation(t.Context(), row.Number); err != nil || g.Number != row.Number {
 			t.Errorf("change %d: got %+v, %v", row.Number, g, err)
 		}
@@ -193,6 +193,23 @@ func TestRollbackToACommand(t *testing.T) {
 	c.awaitPolicies("a enforce kubernetes api", "b enforce kubernetes web")
 	c.wantPolicyHistory(c.node.Kubernetes.ObjectHistory(t.Context()).Changes[0].Number, second, first)
 
+	c.apply(api.ApplyRequest{Do: api.DoRollback, Generation: &first})
+	c.wantObjects(want)
+}
+
+func TestRollbackToACommandWhileNumbersAreAhead(t *testing.T) {
+	c := newCluster(t)
+	first := c.apply(api.ApplyRequest{Files: files(dbPolicy("a", "api", ""))}).Change
+	want := c.dump()
+	c.apply(api.ApplyRequest{Files: files(dbPolicy("b", "api", ""))})
+	c.awaitPolicies("a enforce kubernetes api", "b enforce kubernetes api")
+
+	h := c.node.Kubernetes.ObjectHistory(t.Context())
+	h.Since += 300
+	for i := range h.Changes {
+		h.Changes[i].Number += 300
+	}
+	c.objectHistory = &h
 	c.apply(api.ApplyRequest{Do: api.DoRollback, Generation: &first})
 	c.wantObjects(want)
 }

@@ -38,7 +38,7 @@ func (b *Cluster) joinedObjectHistory(ctx context.Context) (*joinedObjectHistory
 	return join(seen, b.commandsFor(ctx, slices.Concat(seen.Changes, seen.Earlier))), err
 }
 
-// join keeps the daemon's order. Its numbers do not show that: they can run ahead of the clock, and fall back at a restart.
+// join keeps the daemon's order, because its numbers do not compare with those of commands.
 func join(seen api.ObjectHistory, commands []*cause) *joinedObjectHistory {
 	all := slices.Concat(seen.Changes, seen.Earlier)
 	h := &joinedObjectHistory{seen: seen, commands: commands}
@@ -116,6 +116,7 @@ func (h *joinedObjectHistory) commandOf(n uint64) (*cause, error) {
 // after returns the changes that followed a command. Any other number in the range of commands is a time.
 func (h *joinedObjectHistory) after(n uint64) (api.ObjectHistory, error) {
 	end := slices.IndexFunc(h.changes, func(c *joinedChange) bool { return c.Number == n })
+	isSeen := end >= 0 && h.changes[end].followed // Since cannot show that, because it may be ahead of the clock
 	if end < 0 {
 		end = slices.IndexFunc(h.changes, func(c *joinedChange) bool {
 			return c.command != nil && c.Number < n || c.command == nil && uint64(c.Time.UnixMilli()) <= n
@@ -126,19 +127,10 @@ func (h *joinedObjectHistory) after(n uint64) (api.ObjectHistory, error) {
 		later = later[:end]
 	}
 
-	if n/entriesPerSecond < h.seen.Since || slices.ContainsFunc(later, func(c *joinedChange) bool { return !c.followed }) {
+	if !isSeen && n/entriesPerSecond < h.seen.Since || slices.ContainsFunc(later, func(c *joinedChange) bool { return !c.followed }) {
 		return api.ObjectHistory{}, notFollowed(n)
 	}
 	return h.only(func(c *joinedChange) bool { return slices.Contains(later, c) }), nil
-}
-
-// overlapsEarlier reports whether a daemon's number is in the range of the current changes but cannot be placed among them,
-// because the numbers of earlier changes have run ahead of it.
-func (h *joinedObjectHistory) overlapsEarlier(n uint64) bool {
-	if n < h.seen.Since || slices.ContainsFunc(h.seen.Changes, func(c api.ObjectChange) bool { return c.Number == n }) {
-		return false
-	}
-	return slices.ContainsFunc(h.seen.Earlier, func(c api.ObjectChange) bool { return c.Number >= n && c.Number > h.seen.Since })
 }
 
 func notFollowed(n uint64) error {

@@ -89,9 +89,7 @@ func (b *Cluster) objectChange(ctx context.Context, number uint64) ([]api.Genera
 		return []api.Generation{g}, err
 	}
 
-	// Show searches a list of descending numbers, but they can fall back at a restart.
-	isWanted := func(c *joinedChange) bool { return isOfOtherTool(c) && c.Number == number }
-	g, err := policyhistory.OfObjects(h.only(isWanted), b.options.Scope()).Show(number)
+	g, err := policyhistory.OfObjects(h.only(isOfOtherTool), b.options.Scope()).Show(number)
 	return []api.Generation{g}, err
 }
 
@@ -122,8 +120,6 @@ func (b *Cluster) planRollback(ctx context.Context, r api.ApplyRequest) (*plan, 
 			return nil, err
 		}
 		second, to = *to/entriesPerSecond, &changes.Since
-	case h.overlapsEarlier(*to):
-		return nil, notFollowed(*to)
 	default:
 		second = *to
 	}

@@ -48,7 +48,7 @@ func OfObjects(h api.ObjectHistory, namespace string) Log {
 // WithRecorded sets Earlier from the recorded changes, which are given oldest first.
 func WithRecorded(h api.ObjectHistory, recorded []api.RecordedChange) api.ObjectHistory {
 	for _, r := range slices.Backward(withoutRediscovered(recorded)) {
-		if slices.ContainsFunc(h.Changes, func(c api.ObjectChange) bool { return c.Number == r.Number }) {
+		if r.Number > h.Since { // it is among the current changes, or was made after those were read
 			continue
 		}
 		if n := len(h.Earlier); n == 0 || h.Earlier[n-1].Number != r.Number {
@@ -107,13 +107,17 @@ func WithKept(h api.ObjectHistory, kept []api.ObjectChange) api.ObjectHistory {
 		first = own[n-1].Number
 	}
 
-	// The numbers of changes in quick succession run ahead of the clock, from which a new node takes its first one.
-	precedes := func(c api.ObjectChange) bool {
-		isLower := func(o api.ObjectChange) bool { return o.Number <= c.Number }
-		return c.Number < first || c.Time.Before(firstSight) && !slices.ContainsFunc(own, isLower) && !slices.ContainsFunc(h.Changes, isLower)
-	}
-	if i := slices.IndexFunc(kept, precedes); i >= 0 {
-		h.Earlier = slices.Concat(own, kept[i:])
+	// The numbers of changes in quick succession run ahead of the clock, from which a new node takes its first one. The clocks
+	// of nodes differ too, so the time alone could repeat a change that this node has seen.
+	seen := slices.Concat(h.Changes, own)
+	kept = slices.DeleteFunc(slices.Clone(kept), func(c api.ObjectChange) bool {
+		repeats := func(o api.ObjectChange) bool {
+			return o.Time.Sub(c.Time).Abs() < maxSkew && slices.Equal(o.Policies, c.Policies) && slices.Equal(o.Modes, c.Modes)
+		}
+		return c.Number >= first && (!c.Time.Before(firstSight) || slices.ContainsFunc(seen, repeats))
+	})
+	if len(kept) > 0 {
+		h.Earlier = slices.Concat(own, kept)
 	}
 	return h
 }

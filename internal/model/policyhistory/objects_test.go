@@ -36,6 +36,31 @@ func TestWithKept(t *testing.T) {
 	}
 }
 
+func TestChangeOfANewNodeHidesNoKeptOne(t *testing.T) {
+	change := func(name string, number uint64, second int64) api.ObjectChange {
+		return api.ObjectChange{Number: number, Time: time.Unix(second, 0), Policies: []api.PolicyEdit{{PolicyName: api.PolicyName{Name: name}}}}
+	}
+	own, firstSight := change("own", 32, 32), api.ObjectChange{Number: 30, Time: time.Unix(31, 0), Late: true}
+	byEarlyClock := change("own", 35, 30)
+	kept := []api.ObjectChange{byEarlyClock, change("b", 34, 30), change("a", 33, 29), own, change("old", 20, 20)}
+
+	var got []uint64
+	for _, c := range WithKept(api.ObjectHistory{Since: 30, Changes: []api.ObjectChange{own}, Earlier: []api.ObjectChange{firstSight}}, kept).Earlier {
+		got = append(got, c.Number)
+	}
+	if want := []uint64{34, 33, 20}; !slices.Equal(got, want) {
+		t.Errorf("got %v, want %v", got, want)
+	}
+}
+
+func TestChangeDuringTheQueryIsNotEarlier(t *testing.T) {
+	h := api.ObjectHistory{Since: 20, Changes: []api.ObjectChange{{Number: 21}}}
+	recorded := []api.RecordedChange{{Number: 20, Cause: "kubernetes"}, {Number: 21, Cause: "kubernetes"}, {Number: 22, Cause: "kubernetes"}}
+	if got := WithRecorded(h, recorded).Earlier; len(got) != 1 || got[0].Number != 20 {
+		t.Errorf("got %+v, want only the change 20", got)
+	}
+}
+
 // The nodes agree on the number of a change by its edits, so a daemon must read the same ones that it saw before its restart.
 func TestRecordedPromotionIsOneEdit(t *testing.T) {
 	created := api.RecordedEdit{Name: "db", What: "created", After: "new"}
@@ -61,7 +86,7 @@ func TestRediscoveredEditIsNoChange(t *testing.T) {
 	recorded := []api.RecordedChange{edit(10, false, "a", "b"), edit(11, false, "b", "c"), edit(12, true, "a", "c"), edit(20, true, "c", "d")}
 
 	var got []uint64
-	for _, c := range WithRecorded(api.ObjectHistory{}, recorded).Earlier {
+	for _, c := range WithRecorded(api.ObjectHistory{Since: 20}, recorded).Earlier {
 		got = append(got, c.Number)
 	}
 	if want := []uint64{20, 11, 10}; !slices.Equal(got, want) {
@@ -80,7 +105,7 @@ func TestLateEditIsListed(t *testing.T) {
 		"a deletion after a rule expired": {created, row(0, "expiry", "expired", "rule", ""), row(20, "kubernetes", "removed", "a", "")},
 		"a revert after a lost row":       {created, row(20, "kubernetes", "changed", "b", "a")},
 	} {
-		if got := WithRecorded(api.ObjectHistory{}, recorded).Earlier; len(got) != 2 || got[0].Number != 20 {
+		if got := WithRecorded(api.ObjectHistory{Since: 20}, recorded).Earlier; len(got) != 2 || got[0].Number != 20 {
 			t.Errorf("%s: got %+v, want the changes 20 and 10", name, got)
 		}
 	}

@@ -94,11 +94,6 @@ func (w *Watcher) changesOf(ctx context.Context, l loss) (out []attributed) {
 		namespaces = append(namespaces, f.Namespace)
 	}
 	h, commands := w.hooks.Changes(ctx), w.commandsIn(ctx, namespaces)
-
-	// The clock of a user may differ, so only the earlier changes show whether a command near Since was before it.
-	if slices.ContainsFunc(commands, func(e *policyhistory.Entry) bool { return e.IsNear(time.Unix(int64(h.Since), 0)) }) {
-		h = w.hooks.AllChanges(ctx)
-	}
 	causes := policyhistory.CausesOf(slices.Concat(h.Changes, h.Earlier), commands)
 	for i, c := range h.Changes {
 		byCommands, byTools := edits{c.Policies, c.Modes}.where(func(j int, _ write) bool { return causes[i][j] != nil })

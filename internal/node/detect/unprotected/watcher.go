@@ -73,10 +73,8 @@ type Hooks struct {
 	Synced func() bool
 	// Terminating reports whether the pod of a workload is being deleted.
 	Terminating func(*identity.Workload) bool
-	// Changes returns the changes of objects that can be undone, with numbers that are valid on all nodes.
+	// Changes returns the changes of objects as the plugin gets them.
 	Changes func(context.Context) api.ObjectHistory
-	// AllChanges is like Changes, but also reads the earlier ones from the disk.
-	AllChanges func(context.Context) api.ObjectHistory
 	// Journal returns the plugin's entries in a namespace.
 	Journal func(ctx context.Context, namespace string) ([]policyhistory.Entry, error)
 }

@@ -99,8 +99,7 @@ func (r *rig) start() {
 	r.watcher.Connect(unprotected.Hooks{
 		Alerts: func(alert.Kind) []alert.Alert { return r.alerts }, CloseAlert: r.ack, Synced: func() bool { return true },
 		Journal:     r.readJournal,
-		Changes:     func(context.Context) api.ObjectHistory { return api.ObjectHistory{Since: r.since, Changes: r.changes} },
-		AllChanges:  r.allChanges,
+		Changes:     r.allChanges,
 		Terminating: func(w *identity.Workload) bool { return w.Namespace == r.deleted },
 	})
 	r.watcher.Restore()

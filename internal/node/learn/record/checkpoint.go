@@ -70,15 +70,8 @@ func (r *Recorder) load() {
 		return
 	}
 	r.loaded, r.began, r.flushed = true, r.started, r.started
-	for _, s := range r.Streams {
-		lost, err := s.Load()
-		if err != nil {
-			r.env.Log.Warn("history not read", "err", err)
-			lost = rowfile.Span{First: r.started.Add(-r.maxAge()), Last: r.started}
-		}
-		if !lost.Last.IsZero() {
-			r.addGap(s.gap(lost, api.GapDamaged))
-		}
+	for i := range r.Streams {
+		r.loadStream(i)
 	}
 
 	c := r.readCheckpoint()
@@ -99,6 +92,23 @@ func (r *Recorder) load() {
 		r.addLateLocked(call)
 	}
 	r.late, r.stored = nil, transition{}
+}
+
+// loadStream reads the list of a stream's files once. It needs the turn.
+func (r *Recorder) loadStream(index int) {
+	if r.streamLoaded[index] {
+		return
+	}
+	r.streamLoaded[index] = true
+	s := r.Streams[index]
+	lost, err := s.Load()
+	if err != nil {
+		r.env.Log.Warn("history not read", "err", err)
+		lost = rowfile.Span{First: r.started.Add(-r.maxAge()), Last: r.started}
+	}
+	if !lost.Last.IsZero() {
+		r.addGap(s.gap(lost, api.GapDamaged))
+	}
 }
 
 // resume continues the history of the previous daemon.

@@ -2,10 +2,14 @@ package record_test
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/node"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/nodetest"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/config"
 	"github.com/bulkhead-firewall/bulkhead/internal/testkit/wait"
 	"github.com/bulkhead-firewall/bulkhead/kube/live/livetest"
 )
@@ -45,4 +49,82 @@ spec: {podSelector: {}, ingress: [{ports: [{port: %d}]}]}
 		}
 	}
 	t.Errorf("history %+v, %v; want %+v among the earlier changes, and none to roll back", h, err, want)
+}
+
+func policyWithPort(port int) string {
+	return fmt.Sprintf("{apiVersion: networking.k8s.io/v1, kind: NetworkPolicy, metadata: {name: db, namespace: shop}, "+
+		"spec: {podSelector: {}, ingress: [{ports: [{port: %d}]}]}}", port)
+}
+
+// awaitChange makes an edit, and waits until a node has a new change.
+func awaitChange(t *testing.T, n *node.Node, edit func()) api.ObjectChange {
+	t.Helper()
+	h := n.Kubernetes.ObjectHistory(t.Context())
+	since, count := h.Since, len(h.Changes)
+	edit()
+	wait.For(t, "the change", func() error {
+		if h = n.Kubernetes.ObjectHistory(t.Context()); h.Since == since && len(h.Changes) == count {
+			return fmt.Errorf("got %+v", h)
+		}
+		return nil
+	})
+	if len(h.Changes) == 0 { // the edit was part of the first list
+		return api.ObjectChange{Number: h.Since}
+	}
+	return h.Changes[0]
+}
+
+func listedNumbers(t *testing.T, n *node.Node) (numbers []uint64) {
+	t.Helper()
+	h, err := n.Query.ObjectHistory(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, c := range slices.Concat(h.Changes, h.Earlier) {
+		numbers = append(numbers, c.Number)
+	}
+	return numbers
+}
+
+func TestNumbersAscendAcrossARestart(t *testing.T) {
+	for _, tt := range []struct {
+		name             string
+		recorded, listed bool
+	}{
+		{"recorded, as by an earlier release", true, false},
+		{"listed without a history", false, true},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			dir, server := t.TempDir(), &livetest.Server{}
+			kubeconfig := livetest.Kubeconfig(t, server.Start(t, nil))
+			configure := func(c *config.Config) {
+				if !tt.recorded {
+					c.History.Days = 0
+				}
+			}
+			n, stop := nodetest.Follow(t, dir, kubeconfig, configure)
+			n.Kubernetes.CatchUp(t.Context())
+			var want []uint64 // newest first
+			for port := range 20 {
+				want = slices.Insert(want, 0, awaitChange(t, n, func() { server.Apply(t, policyWithPort(1+port)) }).Number)
+			}
+			if tt.listed {
+				listedNumbers(t, n)
+			}
+			stop()
+			n.History.Stop()
+
+			server.Apply(t, policyWithPort(80))
+			n, _ = nodetest.Follow(t, dir, kubeconfig, configure)
+			n.Kubernetes.CatchUp(t.Context())
+			late := n.Kubernetes.ObjectHistory(t.Context()).Since
+			next := awaitChange(t, n, func() { server.Apply(t, policyWithPort(81)) }).Number
+			if late <= want[0] || next <= late {
+				t.Fatalf("the change %d is followed by %d during the restart, and by %d after it", want[0], late, next)
+			}
+			if got, want := listedNumbers(t, n), slices.Insert(want, 0, next, late); tt.recorded && !slices.Equal(got, want) {
+				t.Errorf("got %v, want %v", got, want)
+			}
+		})
+	}
 }

@@ -61,6 +61,8 @@ type Recorder struct {
 	origin    origin
 	progress  Progress
 
+	streamLoaded [gapStream + 1]bool // needs the turn
+
 	// These serve the start.
 	stored  transition           // to the state that the store had
 	written *time.Time           // earlier daemons have written the calls before it; nil until the files are loaded

@@ -31,6 +31,21 @@ func (r *Recorder) Restored(s *desired.Snapshot) {
 	}
 }
 
+// LatestChanges yields the last changes that were recorded, newest first. Unlike Read, it can be used before Run.
+func (r *Recorder) LatestChanges(yield func(api.RecordedChange) bool) {
+	if !r.enabled() {
+		return
+	}
+	r.withTurn(func() {
+		r.loadStream(changeStream)
+		visited := 0
+		r.changesBackward(func(c api.RecordedChange) bool {
+			visited++
+			return yield(c) && visited < maxCauses
+		})
+	})
+}
+
 // lastRow returns the end of the newest file of a stream, or zero.
 func (r *Recorder) lastRow(stream int) time.Time {
 	files := r.Streams[stream].Files(rowfile.Span{Last: endOfTime})

@@ -29,6 +29,7 @@ var Fates = map[string]struct {
 	"bucket texts":        {Replicated, "with the history"},
 	"bucket textUses":     {Disposable, "derived from the history"},
 	"key historyBytes":    {Disposable, "derived from the history"},
+	"key listedChange":    {Replicated, "the ledger has the listed numbers"},
 	"key pending":         {Disposable, "the change stays in the history of every node, where it can be undone"},
 	"bucket files":        {Disposable, "a copy of the node's own folders"},
 	"file policies.copy":  {Disposable, "a copy of the policies and modes"},

@@ -23,6 +23,7 @@ const (
 	ModeLabels      Value = "modeLabels"      // the last valid modes that Namespaces declare
 	EmergencySwitch Value = "emergencySwitch" // a [Switch]
 	PartialCache    Value = "partialCache"    // the cached Kubernetes objects are not a complete view
+	ListedChange    Value = "listedChange"    // the highest number that was listed for a change of Kubernetes objects
 	ClockAnchor     Value = "clockAnchor"     // a reading of the clock by which rules expire
 	Joined          Value = "joined"          // when this node joined its cluster, and the conflicts since
 	ExcludedNodes   Value = "excludedNodes"   // the members that the chart has excluded, and that have not returned

@@ -3,6 +3,7 @@ package kubesync
 import (
 	"cmp"
 	"context"
+	"iter"
 	"slices"
 	"strings"
 	"sync"
@@ -33,14 +34,53 @@ const (
 type objectHistory struct {
 	mu      sync.Mutex
 	since   uint64             // the object history has all changes with a higher number
+	highest uint64             // of the numbers that were given, also by earlier daemons
+	late    bool               // that number belongs to the edits that this daemon has just found in a list
 	changes []api.ObjectChange // oldest first
 	sizes   []int              // of each change, in bytes
 	last    time.Time          // of the latest edit
 	edited  map[string]bool    // the objects of the latest change, by objectKey
 
+	storing sync.Mutex
+	stored  uint64 // the value of store.ListedChange
+
 	recorded func(*desired.Plan, api.RecordedChange) // see OnChange
 	kept     *ledger.Table[api.ObjectChange]         // nil on a single node
 	listed   *ledger.Table[listedChange]             // by number; nil on a single node
+}
+
+// ResumeNumbers continues the numbers of earlier daemons, which run ahead of the clock if changes follow quickly. It takes
+// their latest recorded changes, newest first. Call it before Run.
+func (k *API) ResumeNumbers(recorded iter.Seq[api.RecordedChange]) {
+	if k == nil {
+		return
+	}
+	h := &k.objectHistory
+	if err := store.ReadValue(k.store, store.ListedChange, &h.stored); err != nil {
+		k.log.Warn("number of the latest change not read", "err", err)
+	}
+	h.highest = h.stored
+	for r := range recorded {
+		if r.Cause == store.SourceKubernetes {
+			h.highest = max(h.highest, r.Number)
+		}
+	}
+	h.since = max(h.since, h.highest)
+}
+
+// reserveNumbers keeps later daemons from using the numbers up to n, even if their changes are never recorded.
+func (k *API) reserveNumbers(n uint64) {
+	h := &k.objectHistory
+	h.storing.Lock()
+	defer h.storing.Unlock()
+	if n <= h.stored {
+		return
+	}
+	if err := store.PutValue(k.store, store.ListedChange, n); err != nil {
+		k.log.Warn("number of the latest change not stored", "err", err)
+		return
+	}
+	h.stored = n
 }
 
 // ObjectHistory returns the recent changes to policies and mode labels. A change is recorded after it becomes active, so
@@ -115,16 +155,14 @@ func (h *objectHistory) record(p *desired.Plan, objects map[string]*live.Object,
 	continues := len(h.changes) > 0 && now.Sub(h.last) < sameChange
 	for key := range keys {
 		if o := objects[key]; o != nil && o.Seen.IsZero() { // it comes from a list
-			h.since = h.nextNumber(now) - 1
-			h.recorded(p, api.RecordedChange{Number: h.since, Late: true})
-			h.changes = nil
-			h.sizes = nil
+			h.recordLate(p, now)
 			return
 		}
 		continues = continues && !h.edited[key]
 	}
 	if !continues {
-		h.changes = append(h.changes, api.ObjectChange{Number: h.nextNumber(writtenAt(keys, objects, now)), Time: now})
+		h.highest, h.late = h.nextNumber(writtenAt(keys, objects, now)), false
+		h.changes = append(h.changes, api.ObjectChange{Number: h.highest, Time: now})
 		h.sizes = append(h.sizes, 0)
 		h.edited = map[string]bool{}
 	}
@@ -144,6 +182,16 @@ func (h *objectHistory) record(p *desired.Plan, objects map[string]*live.Object,
 	h.trim()
 }
 
+// recordLate begins the object history again after a plan. The lists of several kinds can share one number.
+func (h *objectHistory) recordLate(p *desired.Plan, now time.Time) {
+	if !h.late {
+		h.highest++
+	}
+	h.since = max(h.since, h.highest, uint64(now.Unix())-1)
+	h.highest, h.late, h.changes, h.sizes = h.since, true, nil, nil
+	h.recorded(p, api.RecordedChange{Number: h.since, Late: true})
+}
+
 // endChange makes the next edit begin a change. A commit that has waited is no part of what others wrote meanwhile.
 func (h *objectHistory) endChange() {
 	h.mu.Lock()
@@ -153,11 +201,7 @@ func (h *objectHistory) endChange() {
 
 // nextNumber returns the number of a new change: its Unix time, unless that does not exceed the previous number.
 func (h *objectHistory) nextNumber(now time.Time) uint64 {
-	previous := h.since
-	if len(h.changes) > 0 {
-		previous = h.changes[len(h.changes)-1].Number
-	}
-	return max(uint64(now.Unix()), previous+1)
+	return max(uint64(now.Unix()), h.since+1, h.highest+1)
 }
 
 // trim drops the oldest changes beyond the limits.

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"hash/fnv"
 	"maps"
-	"math"
 	"slices"
 	"strconv"
 	"time"
@@ -56,43 +55,46 @@ func editIDs(c api.ObjectChange) (ids []editID) {
 }
 
 // AgreeOnNumbers returns an object history with the numbers that any node has listed, and publishes those that are new.
-// No earlier change gets the number of a current one, even if their edits are equal.
+// The numbers ascend from the earlier changes to the current ones, even if other nodes or releases have given the former.
 func (k *API) AgreeOnNumbers(h api.ObjectHistory) api.ObjectHistory {
-	h.Changes = agreeOnNumbers(k.objectHistory.listed, h.Changes, h.Since, api.ObjectHistory{Since: math.MaxUint64})
-	h.Earlier = agreeOnNumbers(k.objectHistory.listed, h.Earlier, 0, h)
+	h = agreeOnNumbers(k.objectHistory.listed, h)
+	if len(h.Changes) > 0 {
+		k.reserveNumbers(h.Changes[0].Number)
+	}
 	return h
 }
 
-// agreeOnNumbers takes and returns changes, newest first, whose numbers exceed since. It avoids the numbers of a later
-// history, and publishes none that this may still need.
-func agreeOnNumbers(table *ledger.Table[listedChange], changes []api.ObjectChange, since uint64, later api.ObjectHistory) []api.ObjectChange {
-	if table == nil || len(changes) == 0 {
-		return changes
-	}
+func agreeOnNumbers(table *ledger.Table[listedChange], h api.ObjectHistory) api.ObjectHistory {
 	listed := map[uint64]listedChange{}
 	for key, c := range table.All() {
-		if number, err := strconv.ParseUint(key, 10, 64); err == nil && number > since {
+		if number, err := strconv.ParseUint(key, 10, 64); err == nil {
 			listed[number] = c
 		}
 	}
-	for _, c := range later.Changes {
-		listed[c.Number] = listedChange{Edits: []editID{0}} // it is in use, and matches no edit
+
+	numbers, current := listedNumbers(h, listed), len(h.Changes)
+	if h.Earlier = renumber(h.Earlier, numbers[current:], listed, 0); len(h.Earlier) > 0 {
+		h.Since = max(h.Since, h.Earlier[0].Number)
+	}
+	if current > 0 { // the list is never null
+		h.Changes = renumber(h.Changes, numbers[:current], listed, h.Since)
 	}
 
-	changes = renumber(changes, listed)
-	for _, c := range changes[:min(len(changes), maxObjectChanges)] {
+	for _, c := range slices.Concat(h.Changes, h.Earlier[:min(len(h.Earlier), maxObjectChanges)]) {
 		known := listed[c.Number]
 		added := slices.DeleteFunc(editIDs(c), func(id editID) bool { return slices.Contains(known.Edits, id) })
-		if !c.Late && c.Number <= later.Since && len(added) > 0 {
+		if !c.Late && len(added) > 0 {
 			table.Add(strconv.FormatUint(c.Number, 10), listedChange{Time: cmp.Or(known.Time, c.Time), Edits: added})
 		}
 	}
-	return changes
+	return h
 }
 
-// listedNumbers returns the listed number of each edit of each change, or 0. Of equal edits, the closest in time gets it.
-func listedNumbers(changes []api.ObjectChange, listed map[uint64]listedChange) [][]uint64 {
+// listedNumbers returns the listed number of each edit of the current and then the earlier changes, or 0. Of equal edits,
+// the closest in time gets it.
+func listedNumbers(h api.ObjectHistory, listed map[uint64]listedChange) [][]uint64 {
 	type position struct{ change, edit int }
+	changes := slices.Concat(h.Changes, h.Earlier)
 	numbers := make([][]uint64, len(changes))
 	unmatched := map[editID][]position{}
 	for i, c := range slices.Backward(changes) {
@@ -105,7 +107,12 @@ func listedNumbers(changes []api.ObjectChange, listed map[uint64]listedChange) [
 	}
 
 	for _, number := range slices.Sorted(maps.Keys(listed)) {
-		distance := func(p position) time.Duration { return changes[p.change].Time.Sub(listed[number].Time).Abs() }
+		distance := func(p position) time.Duration {
+			if p.change < len(h.Changes) && number <= h.Since { // it was listed for an equal edit that this daemon has not seen
+				return sameEdit
+			}
+			return changes[p.change].Time.Sub(listed[number].Time).Abs()
+		}
 		for _, id := range listed[number].Edits {
 			if len(unmatched[id]) == 0 {
 				continue
@@ -120,22 +127,21 @@ func listedNumbers(changes []api.ObjectChange, listed map[uint64]listedChange) [
 	return numbers
 }
 
-// renumber splits and joins changes as they were listed. It keeps their order, on which a rollback relies.
-func renumber(changes []api.ObjectChange, listed map[uint64]listedChange) (out []api.ObjectChange) {
-	var latest uint64
-	for i, numbers := range slices.Backward(listedNumbers(changes, listed)) {
+// renumber splits and joins changes as they were listed, with numbers above since. It keeps their order, on which a rollback
+// relies. edits is the result of listedNumbers.
+func renumber(changes []api.ObjectChange, edits [][]uint64, listed map[uint64]listedChange, since uint64) (out []api.ObjectChange) {
+	latest := since
+	for i, numbers := range slices.Backward(edits) {
 		c := changes[i]
 
 		// Edits that were not listed continue the change. If this node has ended the listed change before them, it may
 		// already have an edit of the same object, so they begin one with a free number.
 		rest := slices.Max(append(numbers, 0))
 		if rest <= latest {
-			for rest = max(c.Number, latest+1); len(listed[rest].Edits) > 0; {
-				rest++
-			}
+			rest = freeNumber(c, listed, latest)
 		}
 		for j, number := range numbers {
-			if number == 0 || number < latest {
+			if number <= since || number < latest {
 				numbers[j] = rest
 			}
 		}
@@ -150,6 +156,19 @@ func renumber(changes []api.ObjectChange, listed map[uint64]listedChange) (out [
 	}
 	slices.Reverse(out)
 	return out
+}
+
+// freeNumber returns a number above latest that is not listed. A late change prefers a lower one than its own, because other
+// nodes have listed its edits one by one, and the following numbers may be those of later changes.
+func freeNumber(c api.ObjectChange, listed map[uint64]listedChange, latest uint64) uint64 {
+	n := max(c.Number, latest+1)
+	for c.Late && n > latest+1 && len(listed[n].Edits) > 0 {
+		n--
+	}
+	for len(listed[n].Edits) > 0 {
+		n++
+	}
+	return n
 }
 
 // addEdits adds to a change those edits of another that have its number.

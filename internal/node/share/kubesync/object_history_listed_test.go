@@ -2,7 +2,6 @@ package kubesync
 
 import (
 	"fmt"
-	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -14,12 +13,13 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/ledger"
 )
 
-// parseChanges reads changes, oldest first, such as "100:web,db 101:cache". A name with "=" is a mode.
+// parseChanges reads changes, oldest first, such as "100:web,db 101:cache". A name with "=" is a mode, and the
+// change of "late" was found in a list.
 func parseChanges(text string) (out []api.ObjectChange) {
 	for _, field := range slices.Backward(strings.Fields(text)) {
 		number, names, _ := strings.Cut(field, ":")
 		n, _ := strconv.ParseUint(number, 10, 64)
-		c := api.ObjectChange{Number: n, Time: time.Unix(int64(n), 0)}
+		c := api.ObjectChange{Number: n, Time: time.Unix(int64(n), 0), Late: names == "late"}
 		for name := range strings.SplitSeq(names, ",") {
 			if namespace, mode, isMode := strings.Cut(name, "="); isMode {
 				c.Modes = append(c.Modes, api.ModeEdit{ModeLabel: api.ModeLabel{Namespace: namespace, Mode: mode}})
@@ -60,12 +60,11 @@ func TestListedNumbersHoldOnAllNodes(t *testing.T) {
 		{"an equal edit much later", "100:web", "300:web", "300:web"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			e := envtest.New(t, func() time.Time { return time.Unix(400, 0) })
-			table := ledger.Register(ledger.New(e.Store, e.Hub, e.Log, e.Now), "numbers", listedRules)
+			table := newListedTable(t)
 			list := func(own string) string {
 				changes := parseChanges(own)
 				started := changes[len(changes)-1].Number - 5
-				return formatChanges(agreeOnNumbers(table, changes, started, api.ObjectHistory{Since: math.MaxUint64}))
+				return formatChanges(agreeOnNumbers(table, api.ObjectHistory{Since: started, Changes: changes}).Changes)
 			}
 
 			for _, step := range [][2]string{{c.first, c.first}, {c.second, c.want}, {c.first, c.first}, {c.second, c.want}} {
@@ -81,18 +80,41 @@ func TestNumbersAcrossARestart(t *testing.T) {
 	for _, c := range []struct{ name, listed, earlier, later, want string }{
 		{"equal edits", "", "100:web 101:db 102:dns", "110:web 111:cache", "100:web 101:db 102:dns 110:web 111:cache"},
 		{"a listed number is ahead of the clock", "107:web", "106:web", "110:db", "107:web 110:db"},
-		{"a number is used again", "", "105:web 106:db", "106:dns", "105:web 107:db 106:dns"},
+		{"a number is used again", "", "105:web 106:db", "106:dns", "105:web 106:db 107:dns"},
+		{"an earlier release has let the numbers fall back", "", "103:web 104:db 102:dns", "106:api", "103:web 104:db 105:dns 106:api"},
+		{"only the later of two equal edits is listed", "110:web", "100:web", "110:web", "100:web 110:web"},
+		{"a listed change spans the restart", "105:web,db", "105:web", "106:db", "105:web 106:db"},
+		{"another node has listed the number of a late change", "105:web 106:db", "105:late", "107:db", "104:late 106:db"},
 	} {
-		e := envtest.New(t, func() time.Time { return time.Unix(400, 0) })
-		k := &API{}
-		k.objectHistory.listed = ledger.Register(ledger.New(e.Store, e.Hub, e.Log, e.Now), "numbers", listedRules)
-		k.AgreeOnNumbers(api.ObjectHistory{Changes: parseChanges(c.listed)})
+		table := newListedTable(t)
+		agreeOnNumbers(table, api.ObjectHistory{Changes: parseChanges(c.listed)})
 
 		for range 2 { // the second call reads the numbers that the first has published
-			h := k.AgreeOnNumbers(api.ObjectHistory{Since: 105, Changes: parseChanges(c.later), Earlier: parseChanges(c.earlier)})
+			h := agreeOnNumbers(table, api.ObjectHistory{Since: 105, Changes: parseChanges(c.later), Earlier: parseChanges(c.earlier)})
 			if got := formatChanges(slices.Concat(h.Changes, h.Earlier)); got != c.want {
 				t.Errorf("%s: got %q, want %q", c.name, got, c.want)
 			}
+			if h.Since < h.Earlier[0].Number || h.Since >= h.Changes[len(h.Changes)-1].Number {
+				t.Errorf("%s: Since is %d, want it between the earlier and the current changes", c.name, h.Since)
+			}
 		}
 	}
+}
+
+// A new node has no number to resume, and gets the earlier changes from the ledger.
+func TestListedNumberKeepsItsMeaning(t *testing.T) {
+	for _, table := range []*ledger.Table[listedChange]{newListedTable(t), nil} {
+		h := api.ObjectHistory{Since: 105, Earlier: parseChanges("105:web 110:db")}
+		agreeOnNumbers(table, h)
+		h.Changes = parseChanges("110:dns")
+		h = agreeOnNumbers(table, h)
+		if got, want := formatChanges(slices.Concat(h.Changes, h.Earlier)), "105:web 110:db 111:dns"; got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}
+
+func newListedTable(t *testing.T) *ledger.Table[listedChange] {
+	e := envtest.New(t, func() time.Time { return time.Unix(400, 0) })
+	return ledger.Register(ledger.New(e.Store, e.Hub, e.Log, e.Now), "numbers", listedRules)
 }
