@@ -184,7 +184,7 @@ func (n *Node) Restore() error {
 	n.Observer.NotePolicies()
 	before := n.Desired.Snapshot()
 	n.History.Restored(before)
-	n.Kubernetes.ResumeNumbers(n.History.LatestChanges)
+	n.Kubernetes.ResumeHistory(n.History.LatestChanges)
 	if err := n.Desired.LoadPolicyDir(); err != nil {
 		return fmt.Errorf("policyDir: %w", err)
 	}

@@ -2,6 +2,8 @@ package record_test
 
 import (
 	"fmt"
+	"os"
+	"path/filepath"
 	"slices"
 	"testing"
 	"time"
@@ -10,6 +12,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/node"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/nodetest"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/config"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/store"
 	"github.com/bulkhead-firewall/bulkhead/internal/testkit/wait"
 	"github.com/bulkhead-firewall/bulkhead/kube/live/livetest"
 )
@@ -127,4 +130,44 @@ func TestNumbersAscendAcrossARestart(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestDeletionBeforeACrashIsListedOnce(t *testing.T) {
+	dir, server := t.TempDir(), &livetest.Server{}
+	server.Apply(t, policyWithPort(80))
+	kubeconfig := livetest.Kubeconfig(t, server.Start(t, nil))
+	run := func(do func(*node.Node)) {
+		n, stop := nodetest.Follow(t, dir, kubeconfig)
+		n.Kubernetes.CatchUp(t.Context())
+		do(n)
+		stop()
+		n.History.Stop()
+	}
+	deletion := func() { server.Delete(t, policyWithPort(80)) }
+
+	run(func(*node.Node) {})
+	cache, err := os.ReadFile(filepath.Join(dir, store.FileName))
+	if err != nil {
+		t.Fatal(err)
+	}
+	var want []uint64
+	run(func(n *node.Node) {
+		awaitChange(t, n, deletion)
+		want = listedNumbers(t, n)
+	})
+
+	// A crash loses the last second of the cache.
+	if err := os.WriteFile(filepath.Join(dir, store.FileName), cache, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	run(func(n *node.Node) {
+		if got := listedNumbers(t, n); !slices.Equal(got, want) {
+			t.Errorf("got the changes %v, want %v", got, want)
+		}
+		awaitChange(t, n, func() { server.Apply(t, policyWithPort(80)) })
+		awaitChange(t, n, deletion)
+		if got := listedNumbers(t, n); len(got) != len(want)+2 {
+			t.Errorf("got the changes %v, want a creation and a deletion after %v", got, want)
+		}
+	})
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/policyhistory"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/desired"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/ledger"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/store"
@@ -40,6 +41,7 @@ type objectHistory struct {
 	sizes   []int              // of each change, in bytes
 	last    time.Time          // of the latest edit
 	edited  map[string]bool    // the objects of the latest change, by objectKey
+	deleted map[string]bool    // the policies whose last edit under an earlier daemon was their deletion, by objectKey
 
 	storing sync.Mutex
 	stored  uint64 // the value of store.ListedChange
@@ -49,9 +51,9 @@ type objectHistory struct {
 	listed   *ledger.Table[listedChange]             // by number; nil on a single node
 }
 
-// ResumeNumbers continues the numbers of earlier daemons, which run ahead of the clock if changes follow quickly. It takes
-// their latest recorded changes, newest first. Call it before Run.
-func (k *API) ResumeNumbers(recorded iter.Seq[api.RecordedChange]) {
+// ResumeHistory continues the object history of earlier daemons, whose numbers run ahead of the clock if changes follow
+// quickly. It takes their latest recorded changes, newest first. Call it before Run.
+func (k *API) ResumeHistory(recorded iter.Seq[api.RecordedChange]) {
 	if k == nil {
 		return
 	}
@@ -59,10 +61,16 @@ func (k *API) ResumeNumbers(recorded iter.Seq[api.RecordedChange]) {
 	if err := store.ReadValue(k.store, store.ListedChange, &h.stored); err != nil {
 		k.log.Warn("number of the latest change not read", "err", err)
 	}
-	h.highest = h.stored
+	h.highest, h.deleted = h.stored, map[string]bool{}
 	for r := range recorded {
-		if r.Cause == store.SourceKubernetes {
-			h.highest = max(h.highest, r.Number)
+		if r.Cause != store.SourceKubernetes {
+			continue
+		}
+		h.highest = max(h.highest, r.Number)
+		for _, e := range policyhistory.ObjectChangeOf(r).Policies {
+			if _, hasLater := h.deleted[editKey(e)]; !hasLater {
+				h.deleted[editKey(e)] = e.Removed
+			}
 		}
 	}
 	h.since = max(h.since, h.highest)
@@ -135,6 +143,11 @@ func writtenAt(keys map[string]bool, objects map[string]*live.Object, now time.T
 	return cmp.Or(first, now)
 }
 
+// editKey returns the objectKey of an edited policy.
+func editKey(e api.PolicyEdit) string {
+	return policyKey(store.PolicyRef{Key: policy.Key(e.PolicyName)})
+}
+
 // record adds the edits of a mirrored plan. If one of them was discovered by listing objects instead of by a watch
 // event, its time and order are unknown. No rollback can then cross it.
 func (h *objectHistory) record(p *desired.Plan, objects map[string]*live.Object, now time.Time) {
@@ -142,8 +155,7 @@ func (h *objectHistory) record(p *desired.Plan, objects map[string]*live.Object,
 	keys := map[string]bool{}
 	size := editOverhead * (len(policies) + len(modes))
 	for _, e := range policies {
-		ref := store.PolicyRef{Key: policy.Key{Kind: e.Kind, Namespace: e.Namespace, Name: e.Name}}
-		keys[policyKey(ref)] = true
+		keys[editKey(e)] = true
 		size += len(e.Before)
 	}
 	for _, e := range modes {
@@ -153,12 +165,17 @@ func (h *objectHistory) record(p *desired.Plan, objects map[string]*live.Object,
 	defer h.mu.Unlock()
 	// An edit continues the latest change if it follows soon and is about other objects.
 	continues := len(h.changes) > 0 && now.Sub(h.last) < sameChange
+	isLate := false
 	for key := range keys {
-		if o := objects[key]; o != nil && o.Seen.IsZero() { // it comes from a list
-			h.recordLate(p, now)
-			return
-		}
+		// An object without a time comes from a list. So does a repeated deletion, which the cache missed before a crash.
+		o := objects[key]
+		isLate = isLate || o != nil && o.Seen.IsZero() || o == nil && h.deleted[key]
 		continues = continues && !h.edited[key]
+		delete(h.deleted, key)
+	}
+	if isLate {
+		h.recordLate(p, now)
+		return
 	}
 	if !continues {
 		h.highest, h.late = h.nextNumber(writtenAt(keys, objects, now)), false
