@@ -81,7 +81,10 @@ func withoutRediscovered(recorded []api.RecordedChange) (out []api.RecordedChang
 			previous, known := latest[object], versions[version{object, e.Before}] // an unknown one means that a row was lost
 			latest[object] = e
 			versions[version{object, e.Before}], versions[version{object, e.After}] = true, true
-			return r.Late && known && !previous.Partial && !e.Partial && previous.After == e.After
+			if previous.Partial || e.Partial { // their texts cannot be compared
+				return r.Late && previous.What == "removed" && e.What == "removed"
+			}
+			return r.Late && known && previous.After == e.After
 		})
 		if len(r.Edits) > 0 || count == 0 {
 			out = append(out, r)

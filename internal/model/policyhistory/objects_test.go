@@ -94,6 +94,14 @@ func TestRediscoveredEditIsNoChange(t *testing.T) {
 	}
 }
 
+func TestRediscoveredDeletionOfALongPolicyIsNoChange(t *testing.T) {
+	edits := []api.RecordedEdit{{Name: "db", What: "removed", Partial: true}}
+	recorded := []api.RecordedChange{{Number: 10, Cause: "kubernetes", Edits: edits}, {Number: 11, Cause: "kubernetes", Late: true, Edits: edits}}
+	if got := WithRecorded(api.ObjectHistory{Since: 11}, recorded).Earlier; len(got) != 1 || got[0].Number != 10 {
+		t.Errorf("got %+v, want only the change 10", got)
+	}
+}
+
 func TestLateEditIsListed(t *testing.T) {
 	row := func(number uint64, cause, what, before, after string) api.RecordedChange {
 		edits := []api.RecordedEdit{{Name: "db", What: what, Before: before, After: after}}
