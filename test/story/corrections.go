@@ -278,6 +278,10 @@ var corrections = []*correction{
 		},
 	},
 	{
+		since: "v0.9.0", commands: "`policy history`, `undo`",
+		result: "In Kubernetes, a restarted daemon gives no change the number of an earlier one, and does not list a deletion again after a crash.",
+	},
+	{
 		since: "v0.9.0", commands: "`policy history`",
 		result: "In Kubernetes, the `cause` of a change of objects is `kubernetes`, as before v0.8.0. The field `command` has the value of v0.8.0.",
 		explains: func(d difference) bool {
