@@ -45,6 +45,7 @@ const (
 	Quarantine Purpose = "quarantine" // blocks the calls of Services, and opens nothing
 	Release    Purpose = "release"    // ends the quarantine of Services, and blocks nothing
 	Detach     Purpose = "detach"     // takes quarantined pods out of their Kubernetes Services, and opens nothing
+	Relabel    Purpose = "relabel"    // gives the pods of Services the labels with which they were last protected
 	Apply      Purpose = "apply"      // applies or deletes policies, whose effect the result has shown
 
 	Restart Purpose = "restart" // restarts Services, after which all their calls still pass

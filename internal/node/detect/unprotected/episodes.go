@@ -9,6 +9,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/alert"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/advice"
 )
 
 const (
@@ -107,6 +108,9 @@ func essenceOf(a alert.Alert) string {
 	text := a.Reason
 	for _, x := range a.Details.Advice {
 		text += fmt.Sprint(" ", x.Purpose, x.Change)
+		if x.Purpose == advice.Relabel { // it names a pod or a controller
+			text += x.Command
+		}
 	}
 	return text
 }

@@ -117,6 +117,8 @@ type record struct {
 	ModeFrom string    `json:"modeFrom,omitempty"` // as in api.ModeOrigin
 	Until    time.Time `json:"until,omitzero"`     // the end of a quarantine
 
+	Labels identity.Labels `json:"labels,omitempty"` // that its pods had in common; only in Kubernetes
+
 	// Missing has the parts whose loss from the policies was reported. A command that lowers the mode afterwards, as
 	// protect does to try new policies, does not declare that loss.
 	Missing parts `json:"missing,omitempty"`
@@ -135,7 +137,7 @@ var recordRules = ledger.Rules[record]{
 		b.Policies = b.Policies[:min(len(b.Policies), maxPolicies)]
 		return slices.MaxFunc([]record{a, b}, func(x, y record) int {
 			return cmp.Or(cmp.Compare(x.Version, y.Version), cmp.Compare(x.Parts, y.Parts), y.Written.Compare(x.Written),
-				cmp.Compare(fmt.Sprint(x), fmt.Sprint(y)))
+				cmp.Compare(len(x.Labels), len(y.Labels)), cmp.Compare(fmt.Sprint(x), fmt.Sprint(y)))
 		})
 	},
 	Until: func(r record) time.Time { return r.Written.Add(directory.GoneAfter + renewEvery) },

@@ -47,7 +47,13 @@ func (w *Watcher) alertOf(ctx context.Context, s *state.State, e episode, group 
 		mismatches := w.mismatches(s, group)
 		a.Reason = w.describeLoss(s, words, group, mismatches)
 		list, label := w.restoring(ctx, s, words, group), "restore it: "
-		if slices.ContainsFunc(list, func(x advice.Advice) bool { return x.Purpose == advice.Protect }) {
+		has := func(p advice.Purpose) bool {
+			return slices.ContainsFunc(list, func(x advice.Advice) bool { return x.Purpose == p })
+		}
+		if has(advice.Relabel) {
+			label = "restore the labels in their source, or with this command, which replaces the pods if it patches a template: "
+		}
+		if has(advice.Protect) {
 			label = "restore the missing policies from their source, or write new ones: "
 			if len(mismatches) > 0 {
 				label = "restore the labels or the selectors in their source; to keep the new labels, write policies for them: "
@@ -169,16 +175,24 @@ func (w *Watcher) restoring(ctx context.Context, s *state.State, words directory
 	}
 	canUndo := len(list) > 0
 
+	ctx, cancel := context.WithTimeout(ctx, journalWait)
+	defer cancel()
+	labels := relabeler{w, s, map[string][]state.Controller{}}
+
 	var modes, policies []finding
 	for _, f := range group {
-		switch {
+		if canUndo && isSeen(f) {
+			continue
+		}
+		switch relabeling := labels.advise(ctx, f); {
 		case f.quarantine != "":
 			c := command.Quarantine(f.target().Shown(s.View))
 			if until := w.records[f.subject].Until; !until.IsZero() {
 				c = c.For(max(until.Sub(w.env.Now()).Round(time.Minute), time.Minute))
 			}
 			list = append(list, advice.Advice{Command: c.String(), Purpose: advice.Quarantine, Services: []string{f.String()}})
-		case canUndo && isSeen(f):
+		case len(relabeling) > 0:
+			list = append(list, relabeling...)
 		case f.lost&^f.now.written == 0:
 			modes = append(modes, f)
 		default:

@@ -2,6 +2,7 @@ package unprotected
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"time"
 
@@ -162,7 +163,7 @@ func (w *Watcher) observe(s *state.State, running members, now time.Time) {
 		case r.Parts&^active != 0:
 		case s.Modes.Resolve(sub.Service).Source == state.FromResponse: // it will end
 		default:
-			w.raise(sub, describe(s, workloads[0], r, active), now)
+			w.raise(sub, w.describe(s, workloads, r, active), now)
 		}
 	}
 
@@ -189,11 +190,14 @@ func (w *Watcher) isOpenElsewhere(s *state.State, sub subject) bool {
 }
 
 // describe returns the record of a service that lacks nothing.
-func describe(s *state.State, w *identity.Workload, r record, active parts) record {
-	r.Parts, r.Missing, r.Policies, r.ModeFrom = active, 0, nil, ""
+func (w *Watcher) describe(s *state.State, workloads []*identity.Workload, r record, active parts) record {
+	r.Parts, r.Missing, r.Policies, r.ModeFrom, r.Labels = active, 0, nil, "", nil
 	if active != 0 {
-		r.Policies = providers(s.Policies.Set, w)
-		r.ModeFrom = s.Modes.Origin(w.Service).Source
+		r.Policies = providers(s.Policies.Set, workloads[0])
+		r.ModeFrom = s.Modes.Origin(workloads[0].Service).Source
+		if w.env.Config.Kubernetes != nil {
+			r.Labels = commonLabels(workloads)
+		}
 	}
 	r.Stray = r.Stray && active&isolation == 0
 	return r
@@ -211,7 +215,7 @@ func (w *Watcher) raise(sub subject, r record, now time.Time) {
 		r.Missing == old.Missing && slices.Equal(r.Policies, old.Policies)
 	if !known || !isSame || recovers {
 		r.Since = now
-	} else if now.Before(old.Written.Add(renewEvery)) {
+	} else if now.Before(old.Written.Add(renewEvery)) && maps.Equal(r.Labels, old.Labels) {
 		return
 	}
 	w.put(sub, r)

@@ -8,7 +8,8 @@
 //   - record.go has the last known protection, and track.go follows the changes of the state;
 //   - journal.go recognizes the commands of the kubectl plugin, which reach a daemon like the writes of any other tool;
 //   - findings.go decides which differences are reported, episodes.go groups them into alerts, and text.go words those;
-//   - undo.go finds the changes whose undo restores a loss, and rewind.go decides whether they can still be undone.
+//   - undo.go finds the changes whose undo restores a loss, and rewind.go decides whether they can still be undone;
+//   - relabel.go finds the commands that restore the labels of pods.
 package unprotected
 
 import (
@@ -75,6 +76,8 @@ type Hooks struct {
 	Terminating func(*identity.Workload) bool
 	// Changes returns the changes of objects as the plugin gets them.
 	Changes func(context.Context) api.ObjectHistory
+	// Controllers returns the Deployments and StatefulSets of a namespace.
+	Controllers func(ctx context.Context, namespace string) ([]state.Controller, error)
 	// Journal returns the plugin's entries in a namespace.
 	Journal func(ctx context.Context, namespace string) ([]policyhistory.Entry, error)
 }

@@ -46,6 +46,8 @@ type rig struct {
 	deleted string             // the namespace whose pods are terminating
 	others  []string           // the other members of the cluster
 	ledger  *ledger.Ledger     // nil without a cluster
+
+	controllers []state.Controller
 }
 
 func (r *rig) Peers() (alive, down []string)                               { return r.others, nil }
@@ -99,6 +101,7 @@ func (r *rig) start() {
 	r.watcher.Connect(unprotected.Hooks{
 		Alerts: func(alert.Kind) []alert.Alert { return r.alerts }, CloseAlert: r.ack, Synced: func() bool { return true },
 		Journal:     r.readJournal,
+		Controllers: func(context.Context, string) ([]state.Controller, error) { return r.controllers, nil },
 		Changes:     r.allChanges,
 		Terminating: func(w *identity.Workload) bool { return w.Namespace == r.deleted },
 	})
@@ -229,7 +232,7 @@ func (r *rig) object(name, spec string) {
 			parsed, err := policytext.Parse(text)
 			r.check(err)
 			parsed.Text = text
-			p.Wanted[ref] = state.Policy{Policy: *parsed, From: state.SourceKubernetes}
+			p.Wanted[ref] = state.Policy{Policy: *parsed, From: state.SourceKubernetes, Applied: p.At}
 		}
 	})
 }

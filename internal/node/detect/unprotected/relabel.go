@@ -1,0 +1,190 @@
+package unprotected
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/labels"
+
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
+	"github.com/bulkhead-firewall/bulkhead/internal/naming"
+	"github.com/bulkhead-firewall/bulkhead/internal/restart"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/advice"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// A label is selected by the policies of its service and by those of the peers. Restoring it repairs all of them in one step,
+// while new policies would have to be learned and tried first.
+
+// commonLabels returns the labels that some workloads share, without those that a controller generates.
+func commonLabels(workloads []*identity.Workload) identity.Labels {
+	common := maps.Clone(workloads[0].Labels)
+	maps.DeleteFunc(common, func(key, value string) bool {
+		return naming.PerWorkload[key] || slices.ContainsFunc(workloads, func(x *identity.Workload) bool { return x.Labels[key] != value })
+	})
+	return common
+}
+
+// labelPatch has the labels to be set. A nil value removes one, as in a JSON merge patch.
+type labelPatch map[string]*string
+
+func (p labelPatch) applyTo(current identity.Labels) identity.Labels {
+	out := identity.Labels{}
+	maps.Copy(out, current)
+	for key, value := range p {
+		if delete(out, key); value != nil {
+			out[key] = *value
+		}
+	}
+	return out
+}
+
+// relabeler advises on the findings of one alert.
+type relabeler struct {
+	*Watcher
+	state       *state.State
+	controllers map[string][]state.Controller // that were read, by namespace
+}
+
+// advise returns the commands that restore the labels of a service. It returns nil unless they restore all of its loss.
+func (l relabeler) advise(ctx context.Context, f finding) (list []advice.Advice) {
+	r := l.records[f.subject]
+	if len(r.Labels) == 0 {
+		return nil
+	}
+	lacks := func(x *identity.Workload) bool {
+		return r.Parts&^protectionOf(l.state, f.subject, []*identity.Workload{x}).active() != 0
+	}
+
+	for _, x := range l.state.View.In(f.Namespace) {
+		if x.Service != f.Service || !state.Runs(x) || l.hooks.Terminating(x) || !lacks(x) {
+			continue
+		}
+
+		patch, restored := l.patchFor(r, x), *x
+		restored.Labels = patch.applyTo(x.Labels)
+		if lacks(&restored) || l.needsNewLabels(r, x, restored.Labels) {
+			return nil
+		}
+		line := l.command(ctx, x, patch)
+		if line == "" {
+			return nil
+		}
+		list = advice.Merge(list, advice.Advice{Command: line, Purpose: advice.Relabel, Services: []string{f.String()}})
+	}
+	slices.SortFunc(list, func(a, b advice.Advice) int { return strings.Compare(a.Command, b.Command) })
+	return list
+}
+
+// patchFor restores the labels that any policy selects. It removes a new label only if a recorded policy selects by it.
+func (l relabeler) patchFor(r record, x *identity.Workload) labelPatch {
+	patch := labelPatch{}
+	for _, p := range l.state.Policies.Set.Policies() {
+		for i, selector := range podSelectors(p, x.Namespace) {
+			keys := slices.Collect(maps.Keys(selector.MatchLabels))
+			for _, e := range selector.MatchExpressions {
+				keys = append(keys, e.Key)
+			}
+			for _, key := range keys {
+				was, had := r.Labels[key]
+				switch is, has := x.Labels[key]; {
+				case had && (!has || is != was):
+					patch[key] = &was
+				case has && !had && !naming.PerWorkload[key] && i == 0 && slices.Contains(r.Policies, p.Key().String()):
+					patch[key] = nil
+				}
+			}
+		}
+	}
+	return patch
+}
+
+// podSelectors returns those of a policy that may select pods in a namespace. Its own comes before those of its peers.
+func podSelectors(p *policy.Policy, namespace string) (list []*metav1.LabelSelector) {
+	mayApply := p.Namespace == "" || p.Namespace == namespace
+	if mayApply {
+		list = append(list, &p.Spec.PodSelector)
+	}
+	for _, rule := range slices.Concat(p.Spec.Ingress, p.Spec.Egress) {
+		for _, peer := range rule.Peers {
+			if peer.PodSelector != nil && (mayApply || peer.NamespaceSelector != nil) {
+				list = append(list, peer.PodSelector)
+			}
+		}
+	}
+	return list
+}
+
+// needsNewLabels reports whether a Service, or a policy that is newer than the record, would stop selecting a pod. Its calls
+// could then fail.
+func (l relabeler) needsNewLabels(r record, x *identity.Workload, restored identity.Labels) bool {
+	drops := func(s *metav1.LabelSelector) bool { return selects(s, x.Labels) && !selects(s, restored) }
+	for _, entry := range l.state.Policies.ByRef {
+		if entry.Applied.After(r.Since) && slices.ContainsFunc(podSelectors(&entry.Policy, x.Namespace), drops) {
+			return true
+		}
+	}
+	return slices.ContainsFunc(l.state.View.Services, func(s identity.KubeService) bool {
+		return s.Namespace == x.Namespace && drops(&metav1.LabelSelector{MatchLabels: s.Selector})
+	})
+}
+
+func selects(s *metav1.LabelSelector, set identity.Labels) bool {
+	selector, err := metav1.LabelSelectorAsSelector(s)
+	return err == nil && selector.Matches(labels.Set(set))
+}
+
+// command returns the line that patches the labels of a pod where they come from, or "" if none would work.
+func (l relabeler) command(ctx context.Context, x *identity.Workload, patch labelPatch) string {
+	kubectl := "kubectl -n " + quote.Shell(x.Namespace)
+	if x.Ownership == identity.ByOwner || naming.HasControllerLabels(x.Labels) {
+		c, found := l.controllerOf(ctx, x)
+		template := patch.applyTo(c.Labels)
+		switch {
+		case !found || !selects(&c.Selector, template): // a selector is immutable
+			return ""
+		case maps.Equal(template, c.Labels): // only the pod was changed
+		case c.Rolls:
+			text, _ := json.Marshal(patch) // it has only strings
+			body := fmt.Sprintf(`{"spec":{"template":{"metadata":{"labels":%s}}}}`, text)
+			return fmt.Sprintf("%s patch %s %s --type=merge -p %s", kubectl, c.Kind, quote.Shell(c.Name), quote.Shell(body))
+		default:
+			return ""
+		}
+	}
+
+	words := []string{kubectl, "label pod", quote.Shell(x.Name), "--overwrite"}
+	for _, key := range slices.Sorted(maps.Keys(patch)) {
+		word := key + "-"
+		if patch[key] != nil {
+			word = key + "=" + *patch[key]
+		}
+		words = append(words, quote.Shell(word))
+	}
+	return strings.Join(words, " ")
+}
+
+// controllerOf finds the controller of a pod by its selector and its name, because the selectors of controllers can overlap.
+func (l relabeler) controllerOf(ctx context.Context, x *identity.Workload) (best state.Controller, found bool) {
+	if _, isRead := l.controllers[x.Namespace]; !isRead {
+		list, err := l.hooks.Controllers(ctx, x.Namespace)
+		if err != nil {
+			l.env.Log.Warn("controllers not read, so no command restores their labels", "namespace", x.Namespace, "err", err)
+		}
+		l.controllers[x.Namespace] = list
+	}
+	for _, c := range l.controllers[x.Namespace] {
+		owns := c.Kind == restart.ControllerKind(x.Labels) && strings.HasPrefix(x.Name, c.Name+"-") && selects(&c.Selector, x.Labels)
+		if owns && len(c.Name) > len(best.Name) {
+			best, found = c, true
+		}
+	}
+	return best, found
+}

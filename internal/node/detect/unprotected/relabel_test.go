@@ -1,0 +1,171 @@
+package unprotected_test
+
+import (
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"testing"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/resolve"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/advice"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// newDeployment returns a cluster in which db is a Deployment. Its policy selects one of its labels, and that of web another.
+func newDeployment(t *testing.T) *rig {
+	r := newRig(t, inKubernetes)
+	r.run("shop/db shop/web shop/api")
+	r.controllers = []state.Controller{{
+		Kind: "deployment", Name: "shop-db", Rolls: true, Selector: metav1.LabelSelector{MatchLabels: map[string]string{"name": "db"}},
+		Labels: identity.Labels{"name": "db", "app": "db", "tier": "data", "version": "1"},
+	}}
+	r.rollOut(nil)
+	r.object("shop/db", "podSelector: {matchLabels: {app: db}, matchExpressions: [{key: exempt, operator: DoesNotExist}]}, "+
+		"policyTypes: [Ingress], ingress: [{from: [{podSelector: {matchLabels: {app: web}}}]}]")
+	r.object("shop/web", "podSelector: {matchLabels: {app: web}}, policyTypes: [Egress], egress: [{to: [{podSelector: {matchLabels: {tier: data}}}]}]")
+	r.label("shop", enforce)
+	r.expect()
+	return r
+}
+
+// patched sets labels, and removes those without a value.
+func patched(labels, patch identity.Labels) identity.Labels {
+	out := maps.Clone(labels)
+	maps.Copy(out, patch)
+	maps.DeleteFunc(out, func(_, value string) bool { return value == "" })
+	return out
+}
+
+// rollOut patches the template of db, and gives its labels to the pod.
+func (r *rig) rollOut(patch identity.Labels) {
+	c := &r.controllers[0]
+	c.Labels = patched(c.Labels, patch)
+	r.setLabels(patched(c.Labels, identity.Labels{"pod-template-hash": fmt.Sprint(r.now.Unix())}))
+}
+
+func (r *rig) db() *identity.Workload { return r.Index.View().Workload("shop/db") }
+
+func (r *rig) setLabels(labels identity.Labels) {
+	pod := *r.db()
+	pod.Labels = labels
+	r.Index.Upsert(pod)
+}
+
+// kubectl imitates an advised command.
+func (r *rig) kubectl(line string) {
+	r.t.Helper()
+	patch := identity.Labels{}
+	if words, found := strings.CutPrefix(line, "kubectl -n shop label pod shop-db-1 --overwrite "); found {
+		for word := range strings.FieldsSeq(words) {
+			key, value, _ := strings.Cut(strings.TrimSuffix(word, "-"), "=")
+			patch[key] = value
+		}
+		r.setLabels(patched(r.db().Labels, patch))
+		return
+	}
+
+	var body struct {
+		Spec struct {
+			Template struct{ Metadata metav1.ObjectMeta }
+		}
+	}
+	text := strings.TrimPrefix(line, "kubectl -n shop patch deployment shop-db --type=merge -p ")
+	r.check(json.Unmarshal([]byte(strings.Trim(text, "'")), &body))
+	r.rollOut(body.Spec.Template.Metadata.Labels)
+}
+
+// matrix lists the calls that policy allows.
+func (r *rig) matrix() (allowed []string) {
+	s := r.Desired.Snapshot()
+	for _, client := range s.View.In("shop") {
+		for _, server := range s.View.In("shop") {
+			c := policy.Connection{Client: resolve.PodPeer(client), Server: resolve.PodPeer(server), Protocol: identity.TCP, Port: 80}
+			if s.Policies.Set.Evaluate(s.View, c).Verdict == policy.Allow {
+				allowed = append(allowed, client.ID+" to "+server.ID)
+			}
+		}
+	}
+	slices.Sort(allowed)
+	return allowed
+}
+
+func TestAdviceRestoresLabels(t *testing.T) {
+	for name, happen := range map[string]func(*rig){
+		"a changed label":              func(r *rig) { r.rollOut(identity.Labels{"app": "redis"}) },
+		"a removed label":              func(r *rig) { r.rollOut(identity.Labels{"app": ""}) },
+		"an added label":               func(r *rig) { r.rollOut(identity.Labels{"exempt": "true"}) },
+		"a peer selects another one":   func(r *rig) { r.rollOut(identity.Labels{"app": "redis", "tier": "cache"}) },
+		"only the pod was changed":     func(r *rig) { r.setLabels(patched(r.db().Labels, identity.Labels{"app": "redis", "exempt": "true"})) },
+		"the pod has no controller":    func(r *rig) { r.controllers = nil; r.setLabels(identity.Labels{"app": "redis", "version": "2"}) },
+		"during a restart of a daemon": func(r *rig) { r.stop(); r.rollOut(identity.Labels{"app": "redis"}); r.start() },
+		"another namespace selects the new label": func(r *rig) {
+			r.object("ops/redis", "podSelector: {matchLabels: {app: redis}}, policyTypes: [Ingress]")
+			r.rollOut(identity.Labels{"app": "redis"})
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newDeployment(t)
+			want := r.matrix()
+			r.controllers[0].Labels["version"] = "2" // no policy selects it, so it must stay
+			if happen(r); slices.Equal(r.matrix(), want) {
+				t.Fatal("nothing was lost")
+			}
+
+			version := r.db().Labels["version"]
+			list := r.expect("the labels no longer match Policy shop/db", "restore the labels").Details.Advice
+			if len(list) != 1 || list[0].Purpose != advice.Relabel {
+				t.Fatalf("got %+v, want one command that restores the labels", list)
+			}
+			r.kubectl(list[0].Command)
+			if got := r.matrix(); !slices.Equal(got, want) || r.db().Labels["version"] != version {
+				t.Errorf("after %s: got %q and %v, want %q and the version %s", list[0].Command, got, r.db().Labels, want, version)
+			}
+			r.expect()
+		})
+	}
+}
+
+func TestLabelsAreNotRestoredIfThatWouldFail(t *testing.T) {
+	for name, happen := range map[string]func(*rig){
+		"the selector of the controller has the new label": func(r *rig) { r.controllers[0].Selector.MatchLabels["app"] = "redis" },
+		"the controller replaces no pod":                   func(r *rig) { r.controllers[0].Rolls = false },
+		"the controller is unknown":                        func(r *rig) { r.controllers = nil },
+		"a Service selects the new label": func(r *rig) {
+			r.Index.SetServices([]identity.KubeService{{Namespace: "shop", Name: "db", Selector: identity.Labels{"app": "redis"}}})
+		},
+		"a peer's policy has followed the new label": func(r *rig) {
+			r.object("shop/web", "podSelector: {matchLabels: {app: web}}, policyTypes: [Egress], egress: [{to: [{podSelector: {matchLabels: {app: redis}}}]}]")
+		},
+		"the policy is deleted too": func(r *rig) { r.stop(); r.object("shop/db", ""); r.start() },
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newDeployment(t)
+			r.rollOut(identity.Labels{"app": "redis"})
+			happen(r)
+			if a := r.expect("bulkhead protect shop/db;"); len(a.Details.Advice) != 1 {
+				t.Errorf("got %+v, want only protect", a.Details.Advice)
+			}
+		})
+	}
+}
+
+func TestLabelsChangeUnderTheSwitch(t *testing.T) {
+	r := newDeployment(t)
+	r.apply(api.ApplyRequest{Mode: "learn", Services: []string{"*"}})
+	r.rollOut(identity.Labels{"app": "redis"})
+	r.expect()
+	r.stop()
+	r.start()
+	r.expect()
+
+	r.apply(api.ApplyRequest{Do: api.DoLift})
+	r.kubectl(r.expect("high: shop/db lost the isolation of ingress").Details.Advice[0].Command)
+	r.expect()
+}
