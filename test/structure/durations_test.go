@@ -37,9 +37,10 @@ var sameEvent = map[string]string{
 	"internal/firewall/dnsgate.tapRetention": "only their content relates a response to the node with its copy in a workload",
 	"internal/firewall/nodefilter.proxyWait": "a proxy's connection does not name the client for which it was opened",
 
-	"internal/model/past.spread":        "each node records and numbers a change by itself",
-	"internal/model/resolve.Lingering":  "a packet does not tell whether it comes from a pod that has ended",
-	"internal/model/rollout.sweepSlack": "an edge does not name the sweep that it is part of",
+	"internal/model/past.spread":           "each node records and numbers a change by itself",
+	"internal/model/policyhistory.maxSkew": "commands and nodes have their own clocks, and a change does not record the versions of its objects",
+	"internal/model/resolve.Lingering":     "a packet does not tell whether it comes from a pod that has ended",
+	"internal/model/rollout.sweepSlack":    "an edge does not name the sweep that it is part of",
 
 	"internal/node/detect/alerting.oneChange":                "Kubernetes has no transaction for the policies of a chart",
 	"internal/node/detect/unprotected.sameCause":             "other tools write and delete objects one by one, and a deletion has no author",
