@@ -239,8 +239,11 @@ func (s *apiServer) remove(o object) {
 }
 
 func (s *apiServer) setFinalizers(o object, finalizers ...string) {
+	s.mergePatch(o, toJSON(object{"metadata": object{"finalizers": finalizers}}))
+}
+
+func (s *apiServer) mergePatch(o object, patch []byte) {
 	client := &http.Client{Transport: asUser{s, deployUser}, Timeout: patience}
-	patch := toJSON(object{"metadata": object{"finalizers": finalizers}})
 	must(exchange(client, http.MethodPatch, s.url+pathOf(o), "application/merge-patch+json", patch, nil))
 }
 

@@ -2,6 +2,7 @@ package story
 
 import (
 	"encoding/json"
+	"fmt"
 	"maps"
 	"net/http"
 	"slices"
@@ -11,7 +12,7 @@ import (
 
 func init() {
 	// Another tool removes a part of a project's protection in Kubernetes, and the user follows the alert.
-	actions["lose"] = &action{name: "lose", args: "PROJECT label|annotation|policy|namespace", take: (*player).lose}
+	actions["lose"] = &action{name: "lose", args: "PROJECT label|annotation|policy|namespace|pod-label", take: (*player).lose}
 }
 
 // losses sometimes draws removals of protection. It has dice of its own, so that it changes no other draw.
@@ -32,7 +33,7 @@ type lossAlert struct {
 	Reason  string
 	Details struct {
 		Acked  string
-		Advice []struct{ Command string }
+		Advice []advice
 	}
 }
 
@@ -72,6 +73,11 @@ func (p *player) lose(args []string) {
 		poll(patience, func() bool { alerts = p.terminal.lossAlerts(); return len(alerts) > 0 })
 		for _, a := range alerts {
 			for _, x := range a.Details.Advice {
+				if x.Purpose == "relabel" {
+					p.note("$ %s", x.Command)
+					c.patchAsAdvised(x.Command)
+					continue
+				}
 				remedies = append(remedies, p.executeNoted(append(argumentsOf(x.Command), "--yes")...))
 			}
 		}
@@ -94,6 +100,13 @@ func (p *player) lose(args []string) {
 // removeProtection removes one kind of setting from a namespace. The server has no controller that could delete the
 // namespace itself, so that is imitated by removing all three.
 func (c *cluster) removeProtection(project, what string) {
+	if what == "pod-label" { // of the first Deployment
+		if s := find(c.w.running(), func(s *service) bool { return s.project == project && !s.job && !s.stateful }); s != nil {
+			c.changeTemplate(s)
+		}
+		return
+	}
+
 	removes := func(kind string) bool { return what == kind || what == "namespace" }
 	for _, kind := range policyTypes {
 		for _, o := range c.api.list(kind[0], kind[1]) {
@@ -110,4 +123,44 @@ func (c *cluster) removeProtection(project, what string) {
 		maps.DeleteFunc(values, func(key string, _ any) bool { return strings.Contains(key, "bulkhead.dev/") })
 	}
 	must(c.api.do(http.MethodPut, pathOf(o), o, nil))
+}
+
+// changeTemplate gives a service a Deployment whose template has another label app than its pods had.
+func (c *cluster) changeTemplate(s *service) {
+	o := deploymentOf(s)
+	o["spec"] = object{
+		"selector": object{"matchLabels": object{"tier": s.tier}},
+		"template": object{
+			"metadata": object{"labels": object{"app": s.app + "-renamed", "tier": s.tier}},
+			"spec":     object{"containers": []object{{"name": "main", "image": "main"}}},
+		},
+	}
+	c.api.put(o)
+	c.followTemplate(s)
+}
+
+func deploymentOf(s *service) object {
+	return object{"apiVersion": "apps/v1", "kind": "Deployment", "metadata": object{"name": s.name, "namespace": s.project}}
+}
+
+// patchAsAdvised sends the request of a kubectl command that patches a Deployment.
+func (c *cluster) patchAsAdvised(line string) {
+	var namespace, name, patch string
+	_, err := fmt.Sscanf(line, "kubectl -n %s patch deployment %s --type=merge -p %s", &namespace, &name, &patch)
+	must(err)
+	s := c.w.service(namespace + "/" + name)
+	c.api.mergePatch(deploymentOf(s), []byte(strings.Trim(patch, "'")))
+	c.followTemplate(s)
+}
+
+// followTemplate imitates a rollout, because the server has no controller. The pods stay, and get the labels of the template.
+func (c *cluster) followTemplate(s *service) {
+	var o struct {
+		Spec struct{ Template struct{ Metadata object } }
+	}
+	must(c.api.do(http.MethodGet, pathOf(deploymentOf(s)), nil, &o))
+	for _, p := range s.pods {
+		c.api.mergePatch(podObject(p), toJSON(object{"metadata": o.Spec.Template.Metadata}))
+	}
+	time.Sleep(time.Second) // settle waits only for policies
 }
