@@ -3,12 +3,14 @@ package kubesync
 import (
 	"cmp"
 	"context"
+	"iter"
 	"slices"
 	"strings"
 	"sync"
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/policyhistory"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/desired"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/ledger"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/store"
@@ -33,14 +35,60 @@ const (
 type objectHistory struct {
 	mu      sync.Mutex
 	since   uint64             // the object history has all changes with a higher number
+	highest uint64             // of the numbers that were given, also by earlier daemons
+	late    bool               // that number belongs to the edits that this daemon has just found in a list
 	changes []api.ObjectChange // oldest first
 	sizes   []int              // of each change, in bytes
 	last    time.Time          // of the latest edit
 	edited  map[string]bool    // the objects of the latest change, by objectKey
+	deleted map[string]bool    // the policies whose last edit under an earlier daemon was their deletion, by objectKey
+
+	storing sync.Mutex
+	stored  uint64 // the value of store.ListedChange
 
 	recorded func(*desired.Plan, api.RecordedChange) // see OnChange
 	kept     *ledger.Table[api.ObjectChange]         // nil on a single node
 	listed   *ledger.Table[listedChange]             // by number; nil on a single node
+}
+
+// ResumeHistory continues the object history of earlier daemons, whose numbers run ahead of the clock if changes follow
+// quickly. It takes their latest recorded changes, newest first. Call it before Run.
+func (k *API) ResumeHistory(recorded iter.Seq[api.RecordedChange]) {
+	if k == nil {
+		return
+	}
+	h := &k.objectHistory
+	if err := store.ReadValue(k.store, store.ListedChange, &h.stored); err != nil {
+		k.log.Warn("number of the latest change not read", "err", err)
+	}
+	h.highest, h.deleted = h.stored, map[string]bool{}
+	for r := range recorded {
+		if r.Cause != store.SourceKubernetes {
+			continue
+		}
+		h.highest = max(h.highest, r.Number)
+		for _, e := range policyhistory.ObjectChangeOf(r).Policies {
+			if _, hasLater := h.deleted[editKey(e)]; !hasLater {
+				h.deleted[editKey(e)] = e.Removed
+			}
+		}
+	}
+	h.since = max(h.since, h.highest)
+}
+
+// reserveNumbers keeps later daemons from using the numbers up to n, even if their changes are never recorded.
+func (k *API) reserveNumbers(n uint64) {
+	h := &k.objectHistory
+	h.storing.Lock()
+	defer h.storing.Unlock()
+	if n <= h.stored {
+		return
+	}
+	if err := store.PutValue(k.store, store.ListedChange, n); err != nil {
+		k.log.Warn("number of the latest change not stored", "err", err)
+		return
+	}
+	h.stored = n
 }
 
 // ObjectHistory returns the recent changes to policies and mode labels. A change is recorded after it becomes active, so
@@ -95,6 +143,11 @@ func writtenAt(keys map[string]bool, objects map[string]*live.Object, now time.T
 	return cmp.Or(first, now)
 }
 
+// editKey returns the objectKey of an edited policy.
+func editKey(e api.PolicyEdit) string {
+	return policyKey(store.PolicyRef{Key: policy.Key(e.PolicyName)})
+}
+
 // record adds the edits of a mirrored plan. If one of them was discovered by listing objects instead of by a watch
 // event, its time and order are unknown. No rollback can then cross it.
 func (h *objectHistory) record(p *desired.Plan, objects map[string]*live.Object, now time.Time) {
@@ -102,8 +155,7 @@ func (h *objectHistory) record(p *desired.Plan, objects map[string]*live.Object,
 	keys := map[string]bool{}
 	size := editOverhead * (len(policies) + len(modes))
 	for _, e := range policies {
-		ref := store.PolicyRef{Key: policy.Key{Kind: e.Kind, Namespace: e.Namespace, Name: e.Name}}
-		keys[policyKey(ref)] = true
+		keys[editKey(e)] = true
 		size += len(e.Before)
 	}
 	for _, e := range modes {
@@ -113,18 +165,21 @@ func (h *objectHistory) record(p *desired.Plan, objects map[string]*live.Object,
 	defer h.mu.Unlock()
 	// An edit continues the latest change if it follows soon and is about other objects.
 	continues := len(h.changes) > 0 && now.Sub(h.last) < sameChange
+	isLate := false
 	for key := range keys {
-		if o := objects[key]; o != nil && o.Seen.IsZero() { // it comes from a list
-			h.since = h.nextNumber(now) - 1
-			h.recorded(p, api.RecordedChange{Number: h.since, Late: true})
-			h.changes = nil
-			h.sizes = nil
-			return
-		}
+		// An object without a time comes from a list. So does a repeated deletion, which the cache missed before a crash.
+		o := objects[key]
+		isLate = isLate || o != nil && o.Seen.IsZero() || o == nil && h.deleted[key]
 		continues = continues && !h.edited[key]
+		delete(h.deleted, key)
+	}
+	if isLate {
+		h.recordLate(p, now)
+		return
 	}
 	if !continues {
-		h.changes = append(h.changes, api.ObjectChange{Number: h.nextNumber(writtenAt(keys, objects, now)), Time: now})
+		h.highest, h.late = h.nextNumber(writtenAt(keys, objects, now)), false
+		h.changes = append(h.changes, api.ObjectChange{Number: h.highest, Time: now})
 		h.sizes = append(h.sizes, 0)
 		h.edited = map[string]bool{}
 	}
@@ -144,6 +199,16 @@ func (h *objectHistory) record(p *desired.Plan, objects map[string]*live.Object,
 	h.trim()
 }
 
+// recordLate begins the object history again after a plan. The lists of several kinds can share one number.
+func (h *objectHistory) recordLate(p *desired.Plan, now time.Time) {
+	if !h.late {
+		h.highest++
+	}
+	h.since = max(h.since, h.highest, uint64(now.Unix())-1)
+	h.highest, h.late, h.changes, h.sizes = h.since, true, nil, nil
+	h.recorded(p, api.RecordedChange{Number: h.since, Late: true})
+}
+
 // endChange makes the next edit begin a change. A commit that has waited is no part of what others wrote meanwhile.
 func (h *objectHistory) endChange() {
 	h.mu.Lock()
@@ -153,11 +218,7 @@ func (h *objectHistory) endChange() {
 
 // nextNumber returns the number of a new change: its Unix time, unless that does not exceed the previous number.
 func (h *objectHistory) nextNumber(now time.Time) uint64 {
-	previous := h.since
-	if len(h.changes) > 0 {
-		previous = h.changes[len(h.changes)-1].Number
-	}
-	return max(uint64(now.Unix()), previous+1)
+	return max(uint64(now.Unix()), h.since+1, h.highest+1)
 }
 
 // trim drops the oldest changes beyond the limits.
