@@ -203,7 +203,7 @@ func (r *Run) newStep(plan *Plan, action Action, docs map[string][]Document) (*S
 		}
 		services = append(services, s)
 		step.Services = append(step.Services, s.Name)
-		if c.Mode != "" && c.Mode != s.Mode && !r.Facts.Team {
+		if c.Mode != "" && (c.Mode != s.Mode || s.Stage == Alert) && !r.Facts.Team {
 			c.Services = append(c.Services, s.Name)
 		}
 		if action == Promote {

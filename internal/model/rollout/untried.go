@@ -10,8 +10,8 @@ import (
 )
 
 // holdUntried keeps a run from enforcing a service that it only begins to try. That is a service whose narrower policies it
-// tries and, if it tries any policy, one that is in mode alert by chance. Such a run is never the last, so this costs no
-// further one. plan has the steps that precede enforcement.
+// tries and, if it tries any policy, one that is in mode alert by chance and cannot adopt that mode. Such a run is never the
+// last, so this costs no further one. plan has the steps that precede enforcement.
 func (r *Run) holdUntried(ctx context.Context, plan *Plan) error {
 	if !slices.ContainsFunc(r.Report.Services, func(s *Service) bool { return s.Next == Enforce }) {
 		return nil
@@ -51,6 +51,12 @@ func (r *Run) servicesToNarrow(ctx context.Context) ([]string, error) {
 		return nil, err
 	}
 	return plan.Steps[0].Services, err
+}
+
+// canAdoptMode reports whether a run begins to try a service that is in mode alert by chance, by making that mode the service's
+// own. That tells the next run from the first. Neither a team nor a file can set such a mode.
+func (f *Facts) canAdoptMode(m api.ServiceMode, o *Options) bool {
+	return !f.Team && o.Out == "" && m.Response == nil && f.alertsByChance(m.Service)
 }
 
 // alertsByChance reports whether nobody has begun to try a service that is in mode alert: it has inherited that mode,
