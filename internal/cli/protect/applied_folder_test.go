@@ -215,3 +215,20 @@ func TestFileRemovesItsOwnRuleForTheNode(t *testing.T) {
 	s.expect(true, scrape)
 	s.expect(false, nodeQuery)
 }
+
+func TestMergedListOutlastsAShadowWithoutIt(t *testing.T) {
+	s := newScrapedShop(t)
+	s.lookedUp = map[string][]string{"shop/db": {"updates.example"}}
+	dir := t.TempDir()
+	s.command("policy generate -n shop --out " + dir)
+	s.takeOptional("--lookups")
+
+	s.command("policy apply --shadow --yes -f " + dir)
+	s.command("policy promote shop/db --now --yes")
+	s.expectLookup("after the promotion", "updates.example", true)
+	s.expectLookup("after the promotion", "secret.example", false)
+
+	s.command("undo --yes")
+	s.command("policy delete shop/db-lookups --yes")
+	s.expectLookup("after the deletion", "secret.example", true)
+}

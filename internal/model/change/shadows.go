@@ -9,6 +9,8 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
+	"github.com/bulkhead-firewall/bulkhead/internal/rules/permit"
+	"github.com/bulkhead-firewall/bulkhead/internal/rules/policytext"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -79,8 +81,38 @@ func (e *Edit) Promote(key policy.Key) error {
 	if err != nil {
 		return api.Errorf(api.Internal, "%v", err)
 	}
+	if err := e.keepMergedList(e.Wanted[activeRef].Policy, &enforced); err != nil {
+		return api.Errorf(api.Internal, "%v", err)
+	}
 	delete(e.Wanted, shadowRef)
 	e.Wanted[activeRef] = state.Policy{Policy: enforced, From: state.SourceAPI, Applied: e.At}
+	return nil
+}
+
+// keepMergedList moves the lookups that protect has merged into a policy to a separate one, if its next version never had them.
+// A version that has only the mark is a copy from which the user has removed the list.
+func (e *Edit) keepMergedList(active policy.Policy, next *policy.Policy) error {
+	isMarked := func(p *policy.Policy) bool { return p.Annotations[permit.MergedListAnnotation] != "" }
+	if active.Spec.Lookups == nil || !isMarked(&active) || next.Spec.Lookups != nil || isMarked(next) {
+		return nil
+	}
+
+	list := permit.ListIn(active.Name, &active)
+	list.Name = policytext.FreeName(list.Key(), func(key policy.Key) bool {
+		_, isActive := e.Wanted[state.PolicyRef{Key: key}]
+		_, isShadow := e.Wanted[state.PolicyRef{Key: key, Shadow: true}]
+		return isActive || isShadow
+	})
+	text, err := policy.Marshal(list)
+	if err != nil {
+		return err
+	}
+	parsed, err := policy.Parse(FileOf(api.PolicyText{PolicyName: api.PolicyName(list.Key())}).Name, text)
+	if err != nil {
+		return err
+	}
+	e.put(parsed[0], state.SourceAPI)
+	e.warnf("protect has written lookups into %s, whose shadow lacks that field, so this change moves it to %s", active.Key(), list.Key())
 	return nil
 }
 
