@@ -123,3 +123,81 @@ func TestQuestionThatHoldsBackAnAnswerIsAskedAgain(t *testing.T) {
 	s.protect("each\noutside\n\nnobody\ny\n", "", "can be stored only together", "!--answer")
 	s.expect(true, firstVisitor)
 }
+
+func TestFirstRunDoesNotEnforceInheritedAlert(t *testing.T) {
+	s := newShop(t)
+	s.inheritAlert()
+	s.apply("", wideDB+networkPolicy("api", "podSelector: {matchLabels: {app: api}}"))
+
+	s.protect("", "--yes", "set mode alert for shop/api, shop/db", "!enforce the policies", notYet)
+	s.protect("", "--yes", "2 of 2 services are enforced")
+}
+
+// openDB denies the published port of shop/db, and lets that service call everything.
+const openDB = selectsDB + ", ingress: [{from: [{podSelector: {matchLabels: {app: api}}}], ports: [{port: 5432}]}], egress: [{}]"
+
+var dbEgress = call{"shop/db", "192.0.2.5", 22}
+
+// newRevisedShop returns a shop in which the answer narrow has led to one that opens a port.
+func newRevisedShop(t *testing.T, mode, policies, question string) *scene {
+	s := newShop(t)
+	s.apply(mode, policies)
+	s.protect("", "--yes --answer "+question+","+published+"=outside", "revise the policies of shop/db", "try narrower policies", "!waits", "!--answer")
+	s.expect(true, nextVisitor, dbEgress)
+	return s
+}
+
+func TestNarrowingBeginsWithItsRevision(t *testing.T) {
+	shared := sameNamespace + nativePolicy("db", selectsDB+", policyTypes: [Ingress, Egress]") +
+		nativePolicy("api", "podSelector: {matchLabels: {app: api}}, policyTypes: [Ingress, Egress]")
+	for name, tt := range map[string]struct{ mode, policies, answer string }{
+		"mode alert":       {"alert", nativePolicy("db", openDB), "wide:shop/db=narrow"},
+		"mode learn":       {"learn", nativePolicy("db", openDB), "wide:shop/db=narrow"},
+		"a NetworkPolicy":  {"alert", networkPolicy("db", openDB), "wide:shop/db=narrow"},
+		"a shared policy":  {"alert", shared, sharedQuestion + "=narrow"},
+		"a removed policy": {"alert", shared, sharedQuestion + "=remove"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newRevisedShop(t, tt.mode, tt.policies, tt.answer)
+			s.protect("", "--yes", "narrow", "!Narrow it?", "!has changed")
+			s.expect(true, apiCall, nextVisitor)
+			s.expect(false, dbEgress)
+		})
+	}
+}
+
+func TestNarrowingBeginsWithItsRevisionInFiles(t *testing.T) {
+	s, dir := newShop(t), t.TempDir()
+	s.writeByHand(dir, "db", openDB)
+	s.inheritAlert()
+	s.sync(dir)
+	s.protect("", "shop/db "+narrowDB+","+published+"=outside --out "+dir, "revise the policies", "narrow the policies")
+	s.sync(dir)
+	s.protect("", "shop/db --out "+dir, "!Narrow it?")
+	s.expect(true, apiCall, nextVisitor)
+	s.expect(false, dbEgress)
+}
+
+func TestRevisedNarrowingCoversOnlyWhatWasShown(t *testing.T) {
+	laterCall := call{"198.51.100.9", "shop/db", 9000}
+	for name, tt := range map[string]struct {
+		change func(*scene)
+		stays  call
+	}{
+		"a later policy": {func(s *scene) { s.apply("", nativePolicy("later", selectsDB+", ingress: [{ports: [{port: 9000}]}]")) }, laterCall},
+		"a later rule": {
+			func(s *scene) { s.apply("", nativePolicy("db", selectsDB+", ingress: [{}], egress: [{}]")) }, laterCall,
+		},
+		"undo": {func(s *scene) { s.command("undo --yes") }, dbEgress},
+		"keep": {func(s *scene) { s.protect("", "--yes --answer wide:shop/db=keep") }, dbEgress},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newRevisedShop(t, "alert", nativePolicy("db", openDB), "wide:shop/db=narrow")
+			tt.change(s)
+			for range 3 {
+				s.protect("", "--yes")
+			}
+			s.expect(true, tt.stays)
+		})
+	}
+}

@@ -18,12 +18,13 @@ type Batch struct {
 	OnlyPatch bool // it narrows or prunes a policy of another tool
 }
 
-// NextBatch returns the steps that block nothing or, if there are none, the others. Those that are held back leave the
-// report, so the batch may be empty. rest also has the steps that cannot be part of the same change.
+// NextBatch returns the steps that block nothing and follow no revision or, if there are none, the others. Those that are held
+// back leave the report, so the batch may be empty. rest also has the steps that cannot be part of the same change.
 func (r *Run) NextBatch(ctx context.Context, steps []*Step) (b Batch, rest []*Step, err error) {
-	blocks := !slices.ContainsFunc(steps, func(s *Step) bool { return !s.Blocks() })
+	isEarly := func(s *Step) bool { return !s.Blocks() && !s.followsRevision }
+	early := slices.ContainsFunc(steps, isEarly)
 	for _, step := range steps {
-		if step.Blocks() != blocks || (len(b.Steps) > 0 && (r.isForeign(ctx, step) || r.isForeign(ctx, b.Steps[0]))) {
+		if isEarly(step) != early || (len(b.Steps) > 0 && (r.isForeign(ctx, step) || r.isForeign(ctx, b.Steps[0]))) {
 			rest = append(rest, step)
 			continue
 		}

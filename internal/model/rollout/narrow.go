@@ -42,6 +42,7 @@ func (r *Run) planNarrowing(ctx context.Context, list []*excessQuestion) (plan P
 		if len(result.docs) > 0 {
 			step.Rules = append(step.Rules, result.written(rules[i])...)
 		}
+		result.docs = r.afterRevision(result.docs)
 		if c.Shadow {
 			if result.docs, err = shadowsFor(result.docs); err != nil {
 				return plan, err

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/rules/permit"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/proposal"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/reasons"
 	"github.com/bulkhead-firewall/bulkhead/policy"
@@ -12,6 +13,38 @@ import (
 
 // This file keeps a narrowing from reverting a decision: an answer that arrives while narrower policies are being tried,
 // or the removal of an answer's rule by hand.
+
+// revisionStep returns the step of the report that revises policies for new answers, or an empty one.
+func (r *Run) revisionStep() *Step {
+	for _, step := range r.Report.Steps {
+		if step.Action == Revise {
+			return step
+		}
+	}
+	return &Step{}
+}
+
+// afterRevision rebases the edits of a narrowing on the revision of the same run, because a shadow is valid only for the
+// version that it was made from.
+func (r *Run) afterRevision(docs []Document) (out []Document) {
+	revised := r.revisionStep().Request().Edits
+	for _, d := range docs {
+		if i := indexOfEdit(revised, d.Edit.PolicyName); i >= 0 {
+			both, err := permit.Combine(revised[i], *d.Edit)
+			if err != nil { // as when both create the policy; a narrowing has the rules for the new answers too
+				both = *d.Edit
+			}
+			if both.Before = revised[i].After; both.Before == both.After {
+				continue
+			}
+			if r.Opts.Out == "" || err != nil { // otherwise writing the file combines them
+				d = Edited(both)
+			}
+		}
+		out = append(out, d)
+	}
+	return out
+}
 
 // differsFrom reports whether the shadows were generated with another choice for one of some answers.
 func (t *narrowShadows) differsFrom(answers proposal.Answers) bool {

@@ -86,7 +86,7 @@ func (r *Run) decideRevision(ctx context.Context, plan *Plan, s *Service) error 
 }
 
 // reviseBeforeNarrowing leaves the new answers about a service to its narrowing, unless they allow calls that its
-// policies would begin to block in the meantime.
+// policies would begin to block in the meantime. The same run then begins the narrowing; see [Run.afterRevision].
 func (r *Run) reviseBeforeNarrowing(ctx context.Context, s *Service) error {
 	if s.Stage == Enforced {
 		return nil

@@ -174,6 +174,8 @@ type Step struct {
 	expects   func(api.Consequence) bool // what this step intends beyond its action; may be nil
 	admitted  bool                       // it was judged, and nothing holds it back
 	accepted  []api.Consequence          // as risks
+
+	followsRevision bool // it is confirmed with the revision of its services, or after it
 }
 
 // Taken reports whether the step has changed the active policies or modes.

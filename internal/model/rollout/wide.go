@@ -146,7 +146,7 @@ func (r *Run) waitsForShadows(plan *Plan, w *excessQuestion) (waits bool) {
 }
 
 // planWide returns the steps for the answers about excess. An answer waits for the next run if another step writes the
-// policies of its services, or if they are still being tried.
+// policies of its services, or if they are still being tried. It does not wait for a revision that it has led to.
 func (r *Run) planWide(ctx context.Context) (plan Plan, err error) {
 	busy := map[string]bool{}
 	for _, s := range r.Report.Services {
@@ -174,10 +174,14 @@ func (r *Run) planWide(ctx context.Context) (plan Plan, err error) {
 		plan.Add(narrowed)
 	}
 
+	revision := r.revisionStep()
+	isBusy := func(service string) bool {
+		return busy[service] && !(r.isNarrowed(service) && slices.Contains(revision.Services, service))
+	}
 	var kept, narrowed []*excessQuestion
 	for _, w := range r.wide {
 		switch {
-		case slices.ContainsFunc(w.services, func(service string) bool { return busy[service] }):
+		case slices.ContainsFunc(w.services, isBusy):
 			plan.Waitf(w.ID, "the answer to %s waits for the other changes of its services", r.Facts.question(w.ID))
 		case w.Answer == exposure.Keep:
 			kept = append(kept, w)
@@ -187,6 +191,9 @@ func (r *Run) planWide(ctx context.Context) (plan Plan, err error) {
 	}
 	keeping, keepErr := r.planKeep(ctx, kept)
 	narrowing, err := r.planNarrowing(ctx, narrowed)
+	for _, step := range slices.Concat(keeping.Steps, narrowing.Steps) {
+		step.followsRevision = intersect(step.Services, revision.Services)
+	}
 	plan.Add(keeping)
 	plan.Add(narrowing)
 	return plan, cmp.Or(keepErr, err)
