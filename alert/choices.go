@@ -130,6 +130,21 @@ func (a *Alert) adviseDecisions() {
 	}
 }
 
+// WithdrawDenial removes the advice to deny from a delivered alert, whose reader has found that the command would be refused.
+func (a *Alert) WithdrawDenial() {
+	d := a.Details
+	d.Undeniable = true
+	d.Advice = slices.DeleteFunc(d.Advice, func(x advice.Advice) bool { return x.Purpose == advice.Deny })
+
+	again := a.clone()
+	again.ID = cmp.Or(d.ClientID, a.ID)
+	deny := command.DenyAlert(again.ID, a.firstChoice()...).String()
+	if i := slices.Index(d.Commands, deny); i >= 0 { // the sentence has it too
+		d.Commands = slices.Delete(d.Commands, i, i+1)
+		a.Advice = again.forDelivery().Advice
+	}
+}
+
 // callsOf returns the calls that a command with some subjects decides. It selects them as that command does.
 func (a *Alert) callsOf(subjects []string) (calls []advice.Call) {
 	for _, e := range a.Only(subjects...).Details.Edges {

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/directory"
@@ -128,6 +129,32 @@ func TestDenialSpeaksOfContainers(t *testing.T) {
 		a := denied(&c)
 		if want = "backup tried store on TCP/22 and was blocked: " + want; a.Reason != want || strings.Contains(a.Advice, "default/") {
 			t.Errorf("got %q with the advice %q, want %q", a.Reason, a.Advice, want)
+		}
+	}
+}
+
+func TestWithdrawDenial(t *testing.T) {
+	for _, servers := range [][]string{{"shop/db"}, {"shop/db", "shop/cart"}} {
+		var events []Alert
+		for _, server := range servers {
+			a := sample("shop/web", server, 80)
+			a.setRemedy(remedy{intro: "if this is expected: ", allow: true, block: true})
+			events = append(events, a)
+		}
+		sent := newTestFolder().see(3*time.Second, events...)[0]
+		encoded, _ := json.Marshal(sent)
+		var a Alert
+		if err := json.Unmarshal(encoded, &a); err != nil || !strings.Contains(a.Advice, "bulkhead deny") {
+			t.Fatalf("got %q, %v; want advice to deny", a.Advice, err)
+		}
+
+		a.WithdrawDenial()
+		if encoded, _ = json.Marshal(a); strings.Contains(string(encoded), "bulkhead deny") {
+			t.Errorf("the advice to deny is left in %s", encoded)
+		}
+		allowing, _, _ := strings.Cut(sent.Advice, "; if not")
+		if want := "a denial would not reliably block this traffic; " + allowing; a.Advice != want {
+			t.Errorf("got %q, want %q", a.Advice, want)
 		}
 	}
 }

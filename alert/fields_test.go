@@ -40,6 +40,7 @@ var detailsFields = map[string]fieldClass{
 	"Advice":          {fieldMerged, fieldHidden},
 	"BeginsIncident":  {fieldKept, fieldHidden},
 	"ByNodeRule":      {fieldMerged, fieldHidden},
+	"Undeniable":      {fieldKept, fieldHidden},
 	"ClientID":        {fieldKept, fieldHidden},
 }
 

@@ -99,7 +99,7 @@ func (a *Alert) currentRemedy() remedy {
 		return remedy{intro: "to check them, and allow the expected ones: ", show: true}
 	case currentEdges > 1:
 		return remedy{obstacle: obstacle, intro: "if these are expected: ", allow: true, block: block}
-	case aggregatesSeveral(edges):
+	case aggregatesSeveral(edges), a.Details.Undeniable:
 		return remedy{obstacle: obstacle, intro: "if this is expected: ", allow: true, block: block}
 	case fix != "":
 		return remedy{intro: "if this is expected: ", allow: true, outro: ", or " + fix}

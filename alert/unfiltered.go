@@ -42,6 +42,9 @@ func nodeCall(c *Case) Alert {
 
 // obstacle returns why "bulkhead deny" cannot stop the calls of an alert, or "".
 func (a *Alert) obstacle() string {
+	if a.Details.Undeniable {
+		return "a denial would not reliably block this traffic"
+	}
 	if !a.Details.ByNodeRule {
 		return ""
 	}

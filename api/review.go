@@ -50,6 +50,8 @@ type HeldEdge struct {
 	UnknownPod bool `json:"unknownPod,omitempty"`
 	// Drafted is set if files that are not applied yet reverse the decision.
 	Drafted bool `json:"drafted,omitempty"`
+	// Obstacle is why "bulkhead deny" would be refused for it. Only the result of "bulkhead review refuse" has it.
+	Obstacle string `json:"obstacle,omitempty"`
 	// Pool is set if one decision covers a range of ports, from which the server picks one for each transfer.
 	Pool *PortPool `json:"pool,omitempty"`
 }

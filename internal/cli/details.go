@@ -12,3 +12,6 @@ func (env *Env) Everyday(cmd *cobra.Command, details string) *cobra.Command {
 	}
 	return cmd
 }
+
+// ShowsDetails reports whether the text of the command includes its details.
+func (env *Env) ShowsDetails() bool { return !env.brief }

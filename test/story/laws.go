@@ -63,7 +63,7 @@ func (k *checker) commandsRun(t *turn) {
 	}
 	runs := c.code != exitError && c.code != exitUsage
 	if c.fresh {
-		mayRefuse := !c.decides() && c.verb != "undo" || k.onlyRecordsDenial(c) || k.deniesUntilNameMoves(t) || k.offersAddress(c) || k.meetsDeniedAddress(t)
+		mayRefuse := !c.decides() && c.verb != "undo" || k.meetsDeniedAddress(t)
 		k.require(t, "printed-command", runs && (c.code != exitRefused || mayRefuse), "got %s", c.outcome())
 		return
 	}
@@ -87,56 +87,6 @@ func (k *checker) commandsRun(t *turn) {
 		}
 	}
 	k.require(t, "known-names", runs, "got %s; either a name was refused, or the story has a typo", c.outcome())
-}
-
-func (c *command) recordsDenial() bool { return c.denies() && len(c.Edges) > 0 && c.Result != nil }
-
-// furtherDenial returns the only command that a recorded denial has printed if it denies a call, and otherwise nil.
-func (c *command) furtherDenial() *command {
-	if !c.recordsDenial() || len(c.Commands) != 1 {
-		return nil
-	}
-	remedy := parseCommand(argumentsOf(c.Commands[0]))
-	if !remedy.denies() || remedy.fromAlert() {
-		return nil
-	}
-	return remedy
-}
-
-// onlyRecordsDenial reports whether a command has recorded the denial of a call to a name whose client has no policy for
-// its egress. No rule can stop that call yet, so law 4 forbids exit code 0 in mode enforce.
-func (k *checker) onlyRecordsDenial(c *command) bool {
-	isOpen := func(x call) bool { return x.byName() && k.names(c, x) && !k.explain(x).Egress.Isolated }
-	return c.recordsDenial() && slices.ContainsFunc(k.calls(), isOpen)
-}
-
-// deniesUntilNameMoves reports whether a command has recorded the denial of calls to a name that are blocked now, and
-// printed the command that keeps them blocked at a new address. Without that command, law 9 forbids exit code 0.
-func (k *checker) deniesUntilNameMoves(t *turn) bool {
-	// The target of an alias has no cell in the matrix, but the alias has, and the printed command names that.
-	remedy := t.command.furtherDenial()
-	if remedy == nil || !isName(remedy.args[1]) {
-		return false
-	}
-	named := filter(k.calls(), func(x call) bool { return k.names(remedy, x) })
-	isOpen := func(x call) bool { return !x.byName() || t.after.verdicts[x].passes == yes }
-	return len(named) > 0 && !slices.ContainsFunc(named, isOpen)
-}
-
-// offersAddress reports whether a command has recorded the denial of a call to a name that a wider rule allows, and
-// printed the command that denies its address. No rule can except one name, and other names may share the address.
-func (k *checker) offersAddress(c *command) bool {
-	remedy := c.furtherDenial()
-	if remedy == nil || isName(remedy.args[1]) {
-		return false
-	}
-	return slices.ContainsFunc(k.calls(), func(x call) bool {
-		if !x.byName() || !k.names(c, x) || !k.names(remedy, x) {
-			return false
-		}
-		sibling := call{x.client, "other" + x.server[strings.Index(x.server, "."):], x.port}
-		return k.explain(sibling).verdict().egress == yes || k.isInAllowedRange(x)
-	})
 }
 
 // meetsDeniedAddress reports whether a command allows a name whose lookup is denied, and whose address a Deny rule

@@ -170,3 +170,11 @@ func TestClosingTheNodeWaitsForClientsOfProbes(t *testing.T) {
 	s.expect(false, nodeQuery)
 	s.expect(true, call{ownNode, "shop/db", 8081})
 }
+
+// Until the shadow is stored, "deny" would be refused.
+func TestDenialForTheNodeIsAdvisedOnceItWorks(t *testing.T) {
+	s := newScrapedShop(t)
+	s.dial(nodeQuery)
+	s.protect("", "--close-node --yes", "node → shop/db TCP/5432 was not learned", "!bulkhead deny")
+	s.protect("", "--close-node --yes", "bulkhead deny node shop/db TCP/5432")
+}

@@ -175,4 +175,10 @@ func TestNoAdviceToDenyNameUnderTemporaryBlock(t *testing.T) {
 		t.Errorf("the refusal: got %q, %v; want no advice to deny", out, err)
 	}
 	s.protect("", "", "!bulkhead allow shop/api pay.example")
+
+	s.apply("", nativePolicy("web", "podSelector: {matchLabels: {app: api}}, egress: [{ports: [{port: 443}]}]"))
+	out, err := s.execute("", strings.Fields("review refuse shop/api pay.example TCP/443 -o json"))
+	if err != nil || !strings.Contains(out, `"obstacle": "denying only this call`) {
+		t.Errorf("the refusal as JSON: got %s, %v; want its obstacle", out, err)
+	}
 }

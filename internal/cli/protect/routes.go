@@ -123,7 +123,19 @@ func (r *run) acceptRoutes(ctx context.Context) error {
 		return err
 	}
 	if _, err = r.env.Apply(ctx, c.Request()); err == nil {
-		r.accepted = append(r.accepted, c.Accepts...)
+		r.noteAccepted(ctx, c.Accepts)
 	}
 	return err
+}
+
+// noteAccepted adds accepted calls to the result, each with the command that revokes it.
+func (r *run) noteAccepted(ctx context.Context, calls []api.Connection) {
+	for i, revoking := range r.Rejecting(ctx, calls...) {
+		c := calls[i]
+		s := rollout.Sayf("%s", r.edgeText(api.Edge{Client: c.Client, Server: c.Server, Protocol: c.Protocol, Port: c.Port}))
+		if revoking.Command != "" {
+			s = rollout.Sayf("%s; to revoke it: %s", s, revoking)
+		}
+		r.accepts = append(r.accepts, r.invoked(s))
+	}
 }

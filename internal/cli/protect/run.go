@@ -46,8 +46,8 @@ type run struct {
 
 	// These become parts of the result.
 	changes      []*Change
-	accepted     []api.Connection // the calls of routes that were accepted in review
-	deniedRoutes []advice.Call    // that the step for routes would allow
+	accepts      []rollout.Sentence // about the calls of routes that were accepted in review
+	deniedRoutes []advice.Call      // that the step for routes would allow
 	followUps    []api.Question
 	open         []string // see [rollout.Run.NoteOpen]
 	noted        []string // the notes that changes have

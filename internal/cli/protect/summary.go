@@ -5,9 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
-	"github.com/bulkhead-firewall/bulkhead/internal/model/apirow"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/exposure"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/rollout"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/advice"
@@ -55,10 +53,7 @@ func (r *run) addTotals(s *Summary) {
 
 // addNotes adds the accepted calls, the notes that no change has, and the reasons to wait.
 func (r *run) addNotes(s *Summary) {
-	for _, call := range r.accepted {
-		e := api.Edge{Client: call.Client, Server: call.Server, Protocol: call.Protocol, Port: call.Port}
-		s.Accepts = append(s.Accepts, r.invoked(rollout.Sayf("%s; to revoke it: %s", r.edgeText(e), r.Facts.Deny(apirow.CallOf(e), ""))))
-	}
+	s.Accepts = r.accepts
 	for _, note := range r.Notes() {
 		if slices.Contains(r.noted, note.Text) {
 			continue

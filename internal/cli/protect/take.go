@@ -136,7 +136,7 @@ func (r *run) apply(ctx context.Context, b rollout.Batch, outcome *Outcome) erro
 	for _, step := range b.Steps {
 		step.Undo = result.Undo
 	}
-	r.accepted = append(r.accepted, b.Steps[0].Change.Accepts...)
+	r.noteAccepted(ctx, b.Steps[0].Change.Accepts)
 	outcome.Advice = r.env.UndoAdvice(result)
 	if len(outcome.Advice) == 0 { // the daemon is older, or the change could not be recorded
 		outcome.Advice = r.invokedAdvice(rollout.Inspect("bulkhead policy history").Advice)

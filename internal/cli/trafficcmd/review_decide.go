@@ -3,13 +3,13 @@ package trafficcmd
 import (
 	"context"
 	"fmt"
-	"slices"
 
 	"github.com/spf13/cobra"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/apirow"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/patch"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/rollout"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
@@ -54,12 +54,12 @@ func (a *app) decide(decision, short string) *cobra.Command {
 				return err
 			}
 			edits, undo := a.withdraw(cmd.Context(), req, r.Held)
-			undeniable := req.Server != "" && slices.ContainsFunc(r.Held, func(e api.HeldEdge) bool { return a.cannotDeny(cmd.Context(), e) })
+			a.checkDenials(cmd.Context(), r.Held)
 			return a.Print(r, func() {
 				for _, e := range r.Held {
 					server := a.Show(heldServer(e)) + " " + cli.PortOf(e.Protocol, e.Port)
 					fmt.Fprintf(a.Out, "%s  %s → %s\n", e.State, quote.Text(a.Show(e.Client)), quote.Text(server))
-					a.printNextStep(e, len(edits) > 0, undeniable)
+					a.printNextStep(e, len(edits) > 0)
 				}
 				a.printWithdrawn(edits, undo)
 			})
@@ -67,19 +67,22 @@ func (a *app) decide(decision, short string) *cobra.Command {
 	}
 }
 
-// cannotDeny reports whether a refused call still passes, and "deny" would report an obstacle.
-func (a *app) cannotDeny(ctx context.Context, e api.HeldEdge) bool {
-	if e.State == "accepted" || len(e.DeniedBy) > 0 {
-		return false
+// checkDenials sets the obstacle of each refused call that still passes, and for which "deny" would be refused.
+func (a *app) checkDenials(ctx context.Context, edges []api.HeldEdge) {
+	for i, e := range edges[:min(len(edges), patch.MaxTriedDenials)] {
+		if e.State == "accepted" || len(e.DeniedBy) > 0 {
+			continue
+		}
+		c := apirow.CallOf(e.Edge)
+		intent := patch.About(api.Connection{Client: c.Client, Server: c.Server, Protocol: c.Protocol, Port: c.Port})
+		if _, refused := patch.TryDenial(ctx, a.Patch, intent); refused {
+			edges[i].Obstacle = patch.Undeniable
+		}
 	}
-	c := apirow.CallOf(e.Edge)
-	call := api.Call{Connection: api.Connection{Client: c.Client, Server: c.Server, Protocol: c.Protocol, Port: c.Port}}
-	p, _ := a.Patch(ctx, api.PatchRequest{Deny: true, Calls: []api.Call{call}}) // if this fails, "deny" reports why
-	return len(p.Obstacles) > 0
 }
 
 // printNextStep names the step that puts a decision into effect, because a decision changes no verdict.
-func (a *app) printNextStep(e api.HeldEdge, edited, undeniable bool) {
+func (a *app) printNextStep(e api.HeldEdge, edited bool) {
 	call := apirow.CallOf(e.Edge).Shown(a.ShowService)
 	switch accepted := e.State == "accepted"; {
 	case accepted && e.Rule != "":
@@ -88,8 +91,8 @@ func (a *app) printNextStep(e api.HeldEdge, edited, undeniable bool) {
 		fmt.Fprintf(a.Out, "  policy still denies it; to add the rules: %s\n", rollout.AllowCommand(e, a.ShowService))
 	case accepted:
 		fmt.Fprintln(a.Out, "  no policy has changed; the policies that bulkhead protect generates from now on include it")
-	case undeniable:
-		fmt.Fprintln(a.Out, "  generated policies omit it from now on; denying only this call would not reliably block it")
+	case e.Obstacle != "":
+		fmt.Fprintf(a.Out, "  generated policies omit it from now on; %s\n", e.Obstacle)
 	case len(e.DeniedBy) == 0 && edited:
 		fmt.Fprintf(a.Out, "  policy still allows it; to deny it now: %s\n", command.Deny(call))
 	case len(e.DeniedBy) == 0:

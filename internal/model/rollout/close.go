@@ -11,6 +11,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/directory"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/apirow"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/impact"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/policytext"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
@@ -165,7 +166,7 @@ func (r *Run) closingStep(ctx context.Context) (*Step, error) {
 		return nil, fmt.Errorf("close %s: it would replace %s; rename that policy first", name, r.Facts.Words.Policy(closing.Key))
 	}
 	if broken := impact.OfKind(r.Unintended(ctx, step, p), breaks); len(broken) > 0 {
-		return nil, r.brokenByClosing(broken[0])
+		return nil, r.brokenByClosing(ctx, broken[0])
 	}
 	step.Risks = slices.Concat(r.risks(p, Close), r.closingRisks(), lost, r.expectedPeerRisks(), []string{r.requirement()})
 	return step, nil
@@ -228,7 +229,7 @@ func (f *Facts) isOpen(service string, d policy.Direction) bool {
 }
 
 // brokenByClosing returns the error for a call that closing would break.
-func (r *Run) brokenByClosing(c api.Consequence) error {
+func (r *Run) brokenByClosing(ctx context.Context, c api.Consequence) error {
 	err := fmt.Errorf("close %s: it would break %s: %s", r.Opts.Namespace, r.Facts.edgeText(*c.Call), c.Cause)
 	ends := map[policy.Direction]string{policy.Egress: c.Call.Client, policy.Ingress: c.Call.Server}
 	for _, d := range []policy.Direction{policy.Egress, policy.Ingress} { // the order in which a call meets them
@@ -244,7 +245,11 @@ func (r *Run) brokenByClosing(c api.Consequence) error {
 		}
 		return fmt.Errorf("%w; first give %s rules for both directions: %s", err, name, r.narrowCommand(service))
 	}
-	return fmt.Errorf("%w; first run: %s; or: %s", err, r.allow(*c.Call), r.deny(*c.Call))
+	err = fmt.Errorf("%w; first run: %s", err, r.allow(*c.Call))
+	if rejecting := r.Rejecting(ctx, connectionOf(apirow.ByName(*c.Call)))[0]; rejecting.Command != "" {
+		err = fmt.Errorf("%w; or: %s", err, rejecting)
+	}
+	return err
 }
 
 // closingChange returns the closing policy, which carries the mode enforce, and the modes that go with it.

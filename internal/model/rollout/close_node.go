@@ -194,11 +194,10 @@ func (r *Run) describeClosing(step *Step, x api.NodeClosing) {
 		}
 		step.Scope = append(step.Scope, line)
 	}
-	if step.Action == TryNode {
+	if step.Action == TryNode { // it names no commands, because "deny" is refused until the shadow is stored
 		for _, c := range x.Undecided {
-			call := api.Edge{Client: c.Client, Server: c.Server, Protocol: c.Protocol, Port: c.Port}
-			step.Risks = append(step.Risks, r.risk(Sayf("%s → %s %s/%d was not learned, so the next run needs: %s; or: %s",
-				words.Node(), name, c.Protocol, c.Port, r.allow(call), r.deny(call))))
+			step.Risks = append(step.Risks, fmt.Sprintf("%s → %s %s/%d was not learned, so the next run waits until you allow or deny it",
+				words.Node(), name, c.Protocol, c.Port))
 		}
 	}
 

@@ -8,8 +8,8 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/apirow"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/impact"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/patch"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/advice"
-	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -19,9 +19,6 @@ type denialCheck struct {
 	refusable bool   // the review has the call, and no refusal of it
 	remark    string // for the reason beside the advice
 }
-
-// maxDenialChecks limits the requests for one plan. Further denials are advised untried, and report their own obstacles.
-const maxDenialChecks = 32
 
 // denialChecks has the results so far, because each is a request to the daemon.
 type denialChecks map[advice.Call]denialCheck
@@ -65,7 +62,7 @@ func (r *Run) checkDenial(ctx context.Context, checked denialChecks, x *Remedies
 	e := api.Edge{Client: call.Client, Server: call.Server, Protocol: call.Protocol, Port: call.Port}
 	result, done := checked[call]
 	if !done {
-		if len(checked) < maxDenialChecks {
+		if len(checked) < patch.MaxTriedDenials {
 			result = r.tryDenial(ctx, e)
 		}
 		if !result.fails {
@@ -77,7 +74,7 @@ func (r *Run) checkDenial(ctx context.Context, checked denialChecks, x *Remedies
 	if result.fails {
 		var instead Remedies
 		if result.refusable {
-			instead = remedies(r.Facts.deciding(advice.Record, command.Refuse(apirow.CallOf(e)), apirow.CallOf(e)))
+			instead = remedies(r.refuse(e))
 		}
 		x.Commands = slices.Concat(x.Commands[:i], instead.Commands, x.Commands[i+1:])
 		x.Advice = slices.Concat(x.Advice[:i], instead.Advice, x.Advice[i+1:])
@@ -85,10 +82,39 @@ func (r *Run) checkDenial(ctx context.Context, checked denialChecks, x *Remedies
 	return result.remark
 }
 
-// tryDenial asks the writer for the patch of "deny". If that request fails, the command will report why.
+// Rejecting returns the commands that reject some calls, for advice in a sentence. Like a checked remedy, each is a denial or
+// else a refusal in the review. It is the zero value if neither would work.
+func (r *Run) Rejecting(ctx context.Context, calls ...api.Connection) []Suggestion {
+	out := make([]Suggestion, len(calls))
+	for i, c := range calls {
+		e := api.Edge{Client: c.Client, Server: c.Server, Protocol: c.Protocol, Port: c.Port}
+		var result denialCheck
+		if i < patch.MaxTriedDenials {
+			result = r.tryDenial(ctx, e)
+		}
+		if !result.fails {
+			out[i] = r.deny(e)
+		} else if result.refusable && r.Facts.isInReview(e) {
+			out[i] = r.refuse(e)
+		}
+	}
+	return out
+}
+
+// isInReview reports whether the review lists a call. "review refuse" does not find one that was only learned.
+func (f *Facts) isInReview(e api.Edge) bool {
+	isUnseen := slices.ContainsFunc(f.Review.Unseen, func(d api.Dependency) bool {
+		return SameEdge(api.Edge{Client: d.Client, Server: d.Server, Protocol: d.Protocol, Port: d.Port}, e)
+	})
+	return isUnseen || slices.ContainsFunc(slices.Concat(f.Review.Held, f.Review.Alerted, f.Review.Denied), func(h api.HeldEdge) bool {
+		return SameEdge(byName(h).Edge, e)
+	})
+}
+
+// tryDenial checks whether "deny" would work for a call and, if not, whether a refusal would.
 func (r *Run) tryDenial(ctx context.Context, e api.Edge) denialCheck {
-	patch, err := r.denial(ctx, e, r.Opts.Out)
-	if err != nil || len(patch.Obstacles) == 0 {
+	p, refused := patch.TryDenial(ctx, r.requestPatch, patch.About(connectionOf(e)))
+	if !refused {
 		return denialCheck{}
 	}
 
@@ -96,16 +122,16 @@ func (r *Run) tryDenial(ctx context.Context, e api.Edge) denialCheck {
 	isRefused := slices.ContainsFunc(slices.Concat(review.Held, review.Alerted, review.Denied), func(h api.HeldEdge) bool {
 		return h.Decided != nil && h.State != StateAccepted && SameEdge(byName(h).Edge, e)
 	})
-	result := denialCheck{fails: true, remark: "; denying only this call would not reliably block it"}
-	if result.refusable = !isRefused && slices.Contains(patch.Edges, connectionOf(e)); result.refusable {
+	result := denialCheck{fails: true, remark: "; " + patch.Undeniable}
+	if result.refusable = !isRefused && slices.Contains(p.Edges, connectionOf(e)); result.refusable {
 		result.remark += ", but a refusal keeps it out of generated policies"
 	}
 	return result
 }
 
-// denial returns the patch that denies a call, in the files of a directory unless that is empty.
-func (r *Run) denial(ctx context.Context, e api.Edge, dir string) (api.Patch, error) {
-	return r.Advisor.Patch(ctx, api.PatchRequest{Deny: true, Calls: []api.Call{{Connection: connectionOf(e)}}}, dir)
+// requestPatch is a [patch.Requester] for the active policies or the output directory.
+func (r *Run) requestPatch(ctx context.Context, intent api.PatchRequest) (api.Patch, error) {
+	return r.Advisor.Patch(ctx, intent, r.Opts.Out)
 }
 
 func connectionOf(e api.Edge) api.Connection {
@@ -125,10 +151,10 @@ func (r *Run) sideEffects(ctx context.Context, e api.Edge) string {
 		return ""
 	}
 
-	patch, err := r.denial(ctx, e, "")
+	denial, err := r.Advisor.Patch(ctx, api.PatchRequest{Deny: true, Calls: []api.Call{{Connection: connectionOf(e)}}}, "")
 	var p api.Preview
-	if len(patch.Edits) > 0 {
-		p, err = r.Advisor.Preview(ctx, api.ApplyRequest{Edits: patch.Edits})
+	if len(denial.Edits) > 0 {
+		p, err = r.Advisor.Preview(ctx, api.ApplyRequest{Edits: denial.Edits})
 	}
 	if err != nil {
 		return "; denying it may break other calls, so try that with --dry-run"

@@ -96,6 +96,11 @@ func (r *Run) allow(e api.Edge) Suggestion { return r.Facts.Allow(apirow.CallOf(
 // deny is like allow.
 func (r *Run) deny(e api.Edge) Suggestion { return r.Facts.Deny(apirow.CallOf(e), r.Opts.Out) }
 
+// refuse suggests to record the refusal of a call, which needs no rule.
+func (r *Run) refuse(e api.Edge) Suggestion {
+	return r.Facts.deciding(advice.Record, command.Refuse(apirow.CallOf(e)), apirow.CallOf(e))
+}
+
 // Again suggests a variant of [Run.Command]. It blocks no learned call, unless it accepts that or has an answer that
 // denies one. Routes and pruning are no steps toward enforcement, and their run has shown their effect.
 func (r *Run) Again(c command.Command) Suggestion {

@@ -1,4 +1,4 @@
-# A pattern allows the new call, so its denial by name can only lead to the command that denies the address.
+# A pattern allows the new call, so the alert does not advise its denial by name, which only leads to the command that denies the address.
 platform compose
 deploy shop/web tier=front
 deploy shop/db tier=data
@@ -10,5 +10,6 @@ traffic
 await-alert new-edge
 policy outside shop 373
 bulkhead alerts -n shop
-follow deny 0
+follow deny 0 if-printed
+decide-alert deny held
 follow deny 0

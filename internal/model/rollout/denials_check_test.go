@@ -1,0 +1,37 @@
+package rollout
+
+import (
+	"context"
+	"testing"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+)
+
+// undeniableNames is a writer that has recorded every call, and can deny only those to shop/db.
+type undeniableNames struct{ Advisor }
+
+func (undeniableNames) Patch(_ context.Context, intent api.PatchRequest, _ string) (api.Patch, error) {
+	c := intent.Calls[0].Connection
+	p := api.Patch{Edges: []api.Connection{c}}
+	if c.Server != "shop/db" {
+		p.Obstacles = []string{"a Deny rule cannot have a DNS name"}
+	}
+	return p, nil
+}
+
+func TestRejectingAdvisesOnlyWhatWorks(t *testing.T) {
+	r := NewRun(Options{}, undeniableNames{})
+	r.Facts = &Facts{}
+	r.Facts.Review.Held = []api.HeldEdge{{Edge: api.Edge{Client: "shop/api", Server: "held.example", Protocol: "TCP", Port: 443}}}
+
+	for server, want := range map[string]string{
+		"shop/db":         "bulkhead deny shop/api shop/db TCP/443",
+		"held.example":    "bulkhead review refuse shop/api held.example TCP/443",
+		"learned.example": "",
+	} {
+		got := r.Rejecting(t.Context(), api.Connection{Client: "shop/api", Server: server, Protocol: "TCP", Port: 443})
+		if got[0].Stored != want {
+			t.Errorf("%s: got %q, want %q", server, got[0].Stored, want)
+		}
+	}
+}
