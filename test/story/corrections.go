@@ -10,6 +10,29 @@ import (
 var corrections = []*correction{
 	{
 		since: "v0.9.0", commands: "`protect`",
+		result: "If the answer `narrow` or `remove` leads to an answer that revises a policy, the same run begins the narrowing. The next run needs no flag.",
+		leaves: otherVerdicts,
+		explains: func(d difference) bool {
+			isRevised := func(service string) bool { return slices.Contains(d.current.servicesOf("revise"), service) }
+			return d.in("protect") && slices.ContainsFunc(d.current.servicesOf("try-narrow", "narrow"), isRevised) &&
+				hasMore(d.current.servicesOf("try-narrow", "narrow"), d.previous.servicesOf("try-narrow", "narrow"))
+		},
+	},
+	{
+		since: "v0.9.0", commands: "`alerts`",
+		result: "`alerts` and `alerts show` no longer advise a `deny` that would exit with 3. Such an alert has `details.undeniable`.",
+		explains: func(d difference) bool {
+			want, _ := d.texts()
+			lacksDeny := strings.HasSuffix(d.subject, ".details.commands[]") && d.got == nil && strings.Contains(want, "bulkhead deny ")
+			return lacksDeny && strings.Contains(d.current.stdout, `"undeniable"`)
+		},
+	},
+	{
+		since: "v0.9.0", commands: "`policy promote`",
+		result: "It moves a list of lookups that `protect` has merged into the replaced policy to `SERVICE-lookups`, instead of dropping it.",
+	},
+	{
+		since: "v0.9.0", commands: "`protect`",
 		result: "A team can run it for `NAMESPACE/SERVICE` without `--namespace`, as other commands advise. It no longer exits with 3 for that.",
 		leaves: otherVerdicts,
 		explains: func(d difference) bool {
