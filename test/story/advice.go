@@ -322,21 +322,19 @@ func (g *generator) heedQuarantine(take func(steps ...string), d dice) {
 }
 
 func (p *player) showAlert(args []string) {
-	if p.witness != nil && p.hadBareReplica { // its peers deny it only since v0.9.0, so the Nth alert is another one
-		return
-	}
 	n, _ := parsePorts(args[0])
 	if list := p.alertsOfKind("denied"); len(list) > 0 {
 		p.run([]string{"alerts", "show", list[len(list)-1-n%len(list)].ID}, false)
 	}
 }
 
-// alertsOfKind returns alerts for a step to choose from, the latest last. Two releases have to choose the same one, so they
-// sort by the call instead: the order of concurrent calls varies, and so does the delay of a repeated one.
+// alertsOfKind returns alerts for a step to choose from, the latest last. Each play of a compared story has to choose the same
+// one, so it sorts them by their calls instead: the order of concurrent calls varies, and so does the delay of a repeated one.
 func (p *player) alertsOfKind(kind string) []alert {
 	list := filter(p.terminal.alerts(), func(a alert) bool { return a.Kind == kind })
 	if p.witness != nil {
-		slices.SortStableFunc(list, func(a, b alert) int { return strings.Compare(a.call(), b.call()) })
+		key := func(a alert) string { return decodeAs[listedAlert](json.RawMessage(a.text)).sortKey() }
+		slices.SortStableFunc(list, func(a, b alert) int { return strings.Compare(key(a), key(b)) })
 	}
 	return list
 }

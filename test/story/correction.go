@@ -1,6 +1,7 @@
 package story
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"slices"
@@ -89,7 +90,23 @@ func (d difference) omitsAcknowledged() bool {
 		return false
 	}
 	port, _ := strconv.Atoi(fmt.Sprint(denial["port"])) // a lookup has none
-	return slices.Contains(d.acknowledged, call{fmt.Sprint(denial["client"]), fmt.Sprint(denial["server"]), port})
+	return slices.Contains(acknowledgedCalls(d.currentAlerts), call{fmt.Sprint(denial["client"]), fmt.Sprint(denial["server"]), port})
+}
+
+// acknowledgedCalls returns the denied calls and lookups whose alerts are acknowledged.
+func acknowledgedCalls(alerts []listedAlert) (calls []call) {
+	for _, a := range alerts {
+		switch {
+		case a.Details.Acked == "":
+		case a.Kind == "denied-lookup":
+			calls = append(calls, call{a.Client.Service, a.Server.Name, lookup})
+		case a.Kind == "denied":
+			for _, e := range a.Details.Edges {
+				calls = append(calls, call{a.Client.Service, cmp.Or(e.Name, e.Server), e.Port})
+			}
+		}
+	}
+	return calls
 }
 
 // onlyDefersBlockers reports whether each service that has lost its blockers is still to be enforced by a later run.
@@ -109,58 +126,56 @@ func (d difference) onlyDefersBlockers() bool {
 	})
 }
 
-// A listedAlert is the part of an alert that relates its calls to a change or to a quarantine.
-type listedAlert struct {
-	Client  struct{ Service string }
-	Details struct {
-		Cause string
-		Edges []listedEdge
-	}
-}
-
-type listedEdge struct {
-	Server, Protocol             string
-	Port                         int
-	Quarantined, AlsoQuarantined bool
-}
-
-// lostCauses returns the cause and the client of each outage of the previous release that has a call which this release
-// lists with a quarantine, and without a cause.
-func (d difference) lostCauses() (causes, clients []string) {
-	var previous, current []listedAlert
-	_ = json.Unmarshal([]byte(d.previous.stdout), &previous) // other output has no alerts
-	_ = json.Unmarshal([]byte(d.current.stdout), &current)
-	for _, was := range previous {
-		hasMoved := func(e listedEdge) bool {
-			isSame := func(o listedEdge) bool { return o.Server == e.Server && o.Protocol == e.Protocol && o.Port == e.Port }
-			return (e.Quarantined || e.AlsoQuarantined) && slices.ContainsFunc(was.Details.Edges, isSame)
-		}
-		hasItsCall := func(a listedAlert) bool {
-			return a.Client == was.Client && a.Details.Cause == "" && slices.ContainsFunc(a.Details.Edges, hasMoved)
-		}
-		if was.Details.Cause != "" && slices.ContainsFunc(current, hasItsCall) {
-			causes, clients = append(causes, was.Details.Cause), append(clients, was.Client.Service)
+// movesCalls reports whether a lost or an added call or alert is due to calls that this release lists in another alert. The
+// function between returns those calls for an alert of each release.
+func (d difference) movesCalls(between func(previous, current listedAlert) []listedEdge) bool {
+	var moved, to []listedEdge
+	for _, a := range d.previousAlerts {
+		for _, b := range d.currentAlerts {
+			for _, e := range between(a, b) {
+				moved, to = append(moved, find(a.Details.Edges, e.isSameCall)), append(to, e)
+			}
 		}
 	}
-	return causes, clients
-}
+	element := d.want
+	if element == nil {
+		moved, element = to, d.got
+	}
+	hasMoved := func(e listedEdge) bool {
+		return slices.ContainsFunc(moved, func(o listedEdge) bool { return o.isSameCall(e) && o.First.Equal(e.First) })
+	}
 
-// followsFromLostCause reports whether a difference is due to one of [difference.lostCauses]. Without a cause, the call has
-// the ID of its client's other alerts, so "alerts show" prints those too.
-func (d difference) followsFromLostCause() bool {
-	causes, clients := d.lostCauses()
-	want, _ := d.texts()
 	switch d.subject {
-	case "[].details.cause", "[].details.edges[].change", "[].details.edges[].until":
-		return d.got == nil && slices.ContainsFunc(causes, func(cause string) bool { return strings.HasPrefix(want, cause) })
 	case "[].details.edges[]":
-		edge := d.added("[].details.edges")
-		return len(causes) > 0 && (edge["quarantined"] == true || edge["alsoQuarantined"] == true)
+		return hasMoved(decodeAs[listedEdge](element))
 	case "[]":
-		client, _ := d.added("")["client"].(object)
-		return d.in("alerts show") && slices.Contains(clients, fmt.Sprint(client["service"]))
+		a := decodeAs[listedAlert](element)
+		others := filter(a.Details.Edges, func(e listedEdge) bool { return !hasMoved(e) })
+		return len(a.Details.Edges) > 0 && len(others) == 0 || d.want == nil && d.showsKnownAlert(a, others)
 	}
 	return false
+}
+
+// showsKnownAlert reports whether "alerts show" prints an alert instead of an outage of its client whose calls have moved, and
+// the previous release has that alert and the given calls under another ID.
+func (d difference) showsKnownAlert(a listedAlert, calls []listedEdge) bool {
+	var shown []listedAlert
+	_ = json.Unmarshal([]byte(d.previous.stdout), &shown) // other output has no alerts
+	replacesOutage := slices.ContainsFunc(shown, func(outage listedAlert) bool {
+		return slices.ContainsFunc(d.currentAlerts, func(b listedAlert) bool { return b.ID == a.ID && len(outage.callsQuarantinedIn(b)) > 0 })
+	})
+	known := filter(d.previousAlerts, func(b listedAlert) bool { return a.likeness(b) > 0 })
+	isNew := func(e listedEdge) bool {
+		return !slices.ContainsFunc(known, func(b listedAlert) bool { return b.has(e) })
+	}
+	return d.in("alerts show") && replacesOutage && len(known) > 0 && !slices.ContainsFunc(calls, isNew)
+}
+
+// addsQuarantineAlert reports whether a list has gained an alert about nothing but calls that a quarantine has blocked.
+func (d difference) addsQuarantineAlert() bool {
+	a := decodeAs[listedAlert](d.added(""))
+	blocked := filter(a.Details.Edges, func(e listedEdge) bool { return e.Quarantined })
+	return a.Kind == "denied" && len(blocked) > 0 && len(blocked) == len(a.Details.Edges)
 }
 
 // raisesMode reports whether a service has a stricter mode than with the previous release.

@@ -323,10 +323,7 @@ var corrections = []*correction{
 		since: "v0.9.0", commands: "`quarantine`, `explain`",
 		result: "Peers in mode `enforce` deny a quarantined workload too, by the rule `built-in quarantine`, and a Service's calls go to its other replicas. " +
 			"Lifting a service also lifts its ended pods.",
-		explains: func(d difference) bool {
-			isNew := d.in("alerts", "alerts show") && d.added("")["kind"] == "denied"
-			return isNew && strings.Contains(string(toJSON(d.got)), `"quarantined":true`)
-		},
+		explains: func(d difference) bool { return d.in("alerts", "alerts show") && d.addsQuarantineAlert() },
 	},
 	{
 		since: "v0.9.0", commands: "`allow`, `deny`, `review`",
@@ -337,7 +334,17 @@ var corrections = []*correction{
 		since: "v0.9.0", commands: "`alerts`",
 		result: "After a scan is acknowledged, any other call or scan of its client opens an alert with a new ID. " +
 			"A call that a quarantine blocks has no `cause`, and no advice to undo a change.",
-		explains: func(d difference) bool { return d.in("alerts", "alerts show") && d.followsFromLostCause() },
+		explains: func(d difference) bool {
+			return d.in("alerts", "alerts show") && d.movesCalls(listedAlert.callsQuarantinedIn)
+		},
+	},
+	{
+		since: "v0.9.0", commands: "`alerts`",
+		result: "A quarantine no longer removes `passed` from the calls that policy has allowed since their denial. " +
+			"If all calls of a client's alert have it, those that the quarantine blocks open an alert with a new ID.",
+		explains: func(d difference) bool {
+			return d.in("alerts", "alerts show") && d.movesCalls(listedAlert.callsOfLaterEpisode)
+		},
 	},
 	{
 		since: "v0.9.0", commands: "`protect`, `review`",

@@ -107,7 +107,10 @@ func TestCorrectionsTellNearMisses(t *testing.T) {
 	withoutDenial := func(acknowledged call) difference {
 		protect := typed("protect -n shop", "{}")
 		denial := object{"client": "shop/web", "server": "shop/db", "port": 5432.0}
-		return difference{subject: ".denials[]", want: denial, acknowledged: []call{acknowledged}, previous: protect, current: protect}
+		a := decodeAs[listedAlert](object{"kind": "denied", "client": object{"service": acknowledged.client}, "details": object{
+			"acked": "2027-01-02T03:04:05Z", "edges": []object{{"server": acknowledged.server, "port": acknowledged.port}},
+		}})
+		return difference{subject: ".denials[]", want: denial, currentAlerts: []listedAlert{a}, previous: protect, current: protect}
 	}
 
 	for _, c := range []struct {
@@ -134,7 +137,10 @@ func TestCorrectionsTellNearMisses(t *testing.T) {
 func TestCorrectionOfCausesNeedsAQuarantine(t *testing.T) {
 	const call = `"server":"shop/db","protocol":"TCP","port":80`
 	shown := func(client, details string) []outcome {
-		return []outcome{inKubernetes("alerts show abc123", 0, `[{"client":{"service":"`+client+`"},"details":{`+details+`}}]`, "enforce")}
+		stdout := `[{"kind":"denied","client":{"service":"` + client + `"},"details":{` + details + `}}]`
+		o := inKubernetes("alerts show abc123", 0, stdout, "enforce")
+		must(json.Unmarshal([]byte(stdout), &o.alerts))
+		return []outcome{o}
 	}
 	outage := shown("shop/web", `"cause":"change 3 on n1","edges":[{`+call+`,"until":"change 3 on n1 (to undo: bulkhead undo 3)"}]`)
 

@@ -14,7 +14,7 @@ type outcome struct {
 	sent     map[call]bool // the calls that were made with real packets, and whether they passed
 	isIdle   bool          // the step has not found what it is about in the outputs
 
-	acknowledged []call // the denied calls and lookups whose alerts are acknowledged, after a step with a command
+	alerts []listedAlert // of the daemon, after a step with a command
 }
 
 // The subjects of the differences that are not about a JSON value.
@@ -35,7 +35,8 @@ type difference struct {
 
 	// The command with each release. For a difference of the whole step, they are its last commands, if it has any.
 	previous, current typedCommand
-	acknowledged      []call // that of this release's outcome
+
+	previousAlerts, currentAlerts []listedAlert // those of the outcomes
 
 	subject   string // one of the constants, or the path of a JSON value, such as ".steps[].action"
 	about     string // the call or the service, for a subject of the matrix
@@ -158,7 +159,7 @@ func (d difference) continues(former difference) bool {
 
 // differencesOf compares the outcomes of one step.
 func differencesOf(number int, previous, current outcome) (out []difference) {
-	d := difference{number: number, step: previous.step, acknowledged: current.acknowledged}
+	d := difference{number: number, step: previous.step, previousAlerts: previous.alerts, currentAlerts: current.alerts}
 	add := func(subject, about string, want, got any) {
 		d.subject, d.about, d.want, d.got = subject, about, want, got
 		out = append(out, d)

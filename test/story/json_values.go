@@ -1,6 +1,7 @@
 package story
 
 import (
+	"cmp"
 	"encoding/json"
 	"maps"
 	"regexp"
@@ -121,6 +122,9 @@ func compareValues(path string, want, got any) []changedValue {
 }
 
 func compareObjects(path string, want, got object) (out []changedValue) {
+	if isAlert(want) && isAlert(got) {
+		want = withFirstCallOf(want, got)
+	}
 	for _, key := range slices.Sorted(maps.Keys(want)) {
 		if !slices.Contains(varyingKeys, key) {
 			out = append(out, compareValues(path+"."+key, want[key], got[key])...)
@@ -137,16 +141,18 @@ func compareLists(path string, want, got []any) (out []changedValue) {
 	}
 
 	type pair struct {
-		wanted, gotten int
-		changes        []changedValue
+		wanted, gotten, likeness int
+		changes                  []changedValue
 	}
 	var pairs []pair
 	for i := range want {
 		for k := range got {
-			pairs = append(pairs, pair{i, k, compareValues(path+"[]", want[i], got[k])})
+			if n := likeness(path, want[i], got[k]); n > 0 {
+				pairs = append(pairs, pair{i, k, n, compareValues(path+"[]", want[i], got[k])})
+			}
 		}
 	}
-	slices.SortStableFunc(pairs, func(a, b pair) int { return len(a.changes) - len(b.changes) })
+	slices.SortStableFunc(pairs, func(a, b pair) int { return cmp.Or(b.likeness-a.likeness, len(a.changes)-len(b.changes)) })
 
 	hasPartner, isPartner := make([]bool, len(want)), make([]bool, len(got))
 	for _, p := range pairs {
@@ -166,6 +172,17 @@ func compareLists(path string, want, got []any) (out []changedValue) {
 		}
 	}
 	return out
+}
+
+// likeness ranks the partners of an element that has an identity. It is 0 if the two must not be paired.
+func likeness(path string, want, got any) int {
+	switch {
+	case isAlert(want) && isAlert(got):
+		return decodeAs[listedAlert](want).likeness(decodeAs[listedAlert](got))
+	case strings.HasSuffix(path, ".details.edges") && !decodeAs[listedEdge](want).isSameCall(decodeAs[listedEdge](got)):
+		return 0
+	}
+	return 1
 }
 
 func compareStrings(path, want, got string) []changedValue {

@@ -2,7 +2,6 @@ package story
 
 import (
 	"encoding/json"
-	"fmt"
 	"slices"
 	"strings"
 )
@@ -104,16 +103,6 @@ func (k *checker) namesAreNoBogons(t *turn) {
 type alert struct {
 	ID, Kind string
 	text     string
-}
-
-// call returns the ends and the port of the call that an alert is about.
-func (a alert) call() string {
-	var x struct {
-		Client, Server struct{ Service string }
-		Port           int
-	}
-	must(json.Unmarshal([]byte(a.text), &x))
-	return fmt.Sprint(x)
 }
 
 func (h *host) alerts() (out []alert) {

@@ -71,10 +71,9 @@ type player struct {
 	lastTurn  time.Time // its end
 	alertsDue time.Time // see [player.expectNewServiceAlert]
 
-	keepsCalling   bool     // see [player.change]
-	draining       *service // it has no listeners during a change
-	backup         *backup  // the latest one
-	hadBareReplica bool     // a replica of a quarantined service has run without rules
+	keepsCalling bool     // see [player.change]
+	draining     *service // it has no listeners during a change
+	backup       *backup  // the latest one
 
 	printed    []printedCommand // the latest first
 	questions  []question       // of the latest run of protect

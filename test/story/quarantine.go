@@ -72,6 +72,9 @@ func (p *player) quarantine(args []string) {
 		}
 		q.set = p.executeNoted(with("--yes")...)
 		p.awaitTeam(q.set, true)
+		if p.witness != nil { // the earlier alerts have to be evaluated again before the next calls
+			time.Sleep(alertDelay)
+		}
 		restore := p.disturb(t, q, args[1])
 		p.settle()
 		p.observeIsolation(t, q)
@@ -110,7 +113,6 @@ func (p *player) disturb(t *turn, q *isolation, what string) (restore func()) {
 			s.pods = s.pods[:last]
 		}
 	case what == unattendedReplica && p.kubernetes && !s.resolves && !s.job && q.set.code == 0:
-		p.hadBareReplica = true
 		p.probeUnattendedReplica(t, q)
 	case what == "emergency" && !p.team && !p.switchIsOn():
 		q.switched = true

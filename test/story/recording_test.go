@@ -3,8 +3,6 @@
 package story
 
 import (
-	"cmp"
-	"encoding/json"
 	"fmt"
 	"io/fs"
 	"maps"
@@ -13,12 +11,14 @@ import (
 	"slices"
 	"strings"
 	"testing/fstest"
+	"time"
 )
 
 // A recording is one play of a story without its laws.
 type recording struct {
 	result
 	outcomes []outcome
+	pace     pace
 	folder   fstest.MapFS // the policy files at the end
 }
 
@@ -34,12 +34,13 @@ func stepsOf(s story) source {
 
 // record plays a story with some programs, beginning with some policy files.
 func record(s story, steps source, with programs, folder fstest.MapFS) *recording {
-	r, p := &recording{}, newPlayer(with)
+	r, p := &recording{pace: pace{denied: map[call]verdict{}}}, newPlayer(with)
 	turns, commands, idle := 0, 0, 0
 	p.witness = func(step string) {
 		o := p.outcomeOf(step, turns, commands)
 		o.isIdle = p.idleFollows > idle
 		r.outcomes = append(r.outcomes, o)
+		r.pace.note(o, time.Now())
 		turns, commands, idle = len(p.past), len(p.typed), p.idleFollows
 	}
 
@@ -48,7 +49,12 @@ func record(s story, steps source, with programs, folder fstest.MapFS) *recordin
 		if len(folder) > 0 {
 			must(os.CopyFS(dir, folder))
 		}
-		steps(r)(p, func(steps ...string) { take(filter(steps, isComparable)...) })
+		steps(r)(p, func(steps ...string) {
+			for _, step := range filter(steps, isComparable) {
+				r.pace.await(step)
+				take(step)
+			}
+		})
 		r.folder = readFolder(dir)
 	})
 	return r
@@ -74,37 +80,14 @@ func (p *player) outcomeOf(step string, turns, commands int) outcome {
 		maps.Copy(o.sent, t.sent)
 	}
 	if len(o.commands) > 0 {
-		o.acknowledged = p.terminal.acknowledgedCalls()
+		o.alerts = p.terminal.listedAlerts()
 	}
 	return o
 }
 
-// acknowledgedCalls returns the denied calls and lookups whose alerts are acknowledged.
-func (h *host) acknowledgedCalls() (calls []call) {
-	var alerts []struct {
-		Kind           string
-		Client, Server struct{ Service, Name string }
-		Details        struct {
-			Acked string
-			Edges []struct {
-				Server, Name string
-				Port         int
-			}
-		}
-	}
+func (h *host) listedAlerts() (alerts []listedAlert) {
 	_ = h.request("/v1/alerts", nil, &alerts) // without a daemon, nothing is excused
-	for _, a := range alerts {
-		switch {
-		case a.Details.Acked == "":
-		case a.Kind == "denied-lookup":
-			calls = append(calls, call{a.Client.Service, a.Server.Name, lookup})
-		case a.Kind == "denied":
-			for _, e := range a.Details.Edges {
-				calls = append(calls, call{a.Client.Service, cmp.Or(e.Name, e.Server), e.Port})
-			}
-		}
-	}
-	return calls
+	return alerts
 }
 
 // readFolder returns the files of a folder, or none if it does not exist.
@@ -141,21 +124,21 @@ func (r *recording) playable() (s story, refused []string) {
 }
 
 // repeat is the source of the same steps for another release. A printed command that was followed stays the same, because
-// the advice of that release may differ.
+// the advice of that release may differ. So does a chosen alert, because that release may list further ones.
 func (r *recording) repeat(other *recording) script {
-	return func(_ *player, take func(...string)) {
+	return func(p *player, take func(...string)) {
 		for i, step := range r.story.steps {
-			if strings.HasPrefix(step, "follow ") {
-				step = r.followed(i, other)
+			if strings.HasPrefix(step, "follow ") || choosesAlert(step) && len(r.outcomes[i].commands) > 0 {
+				other.pace.await(step)
+				step = r.followed(i, other, p.terminal.listedAlerts())
 			}
 			take(step)
 		}
 	}
 }
 
-// followed returns a step that runs the command which the ith step has followed, with the other play's numbers of changes
-// and IDs of outages.
-func (r *recording) followed(i int, other *recording) string {
+// followed returns a step that runs the command of the ith step, with the other play's numbers of changes and IDs of alerts.
+func (r *recording) followed(i int, other *recording, otherAlerts []listedAlert) string {
 	typed := filter(r.outcomes[i].commands, func(c typedCommand) bool { return !isPreviewIn(r.outcomes[i], c) })
 	if len(typed) == 0 {
 		return "follow nothing 0"
@@ -166,36 +149,11 @@ func (r *recording) followed(i int, other *recording) string {
 	for k, word := range words {
 		if n := slices.Index(own[:min(len(own), len(others))], word); n >= 0 {
 			words[k] = others[n]
-		}
-	}
-	for call, id := range r.outages(i) {
-		if k := slices.Index(words, id); k >= 0 {
-			words[k] = cmp.Or(other.outages(i)[call], id)
+		} else {
+			words[k] = counterpartID(word, r.outcomes[i].alerts, otherAlerts)
 		}
 	}
 	return "bulkhead " + strings.Join(words, " ")
-}
-
-// outages returns, by their call, the IDs of the alerts about a change that were last listed before the ith step. Such an ID
-// depends on the time of the change.
-func (r *recording) outages(i int) map[string]string {
-	ids := map[string]string{}
-	for _, o := range r.outcomes[:min(i, len(r.outcomes))] {
-		for _, c := range o.commands {
-			var list []json.RawMessage
-			_ = json.Unmarshal([]byte(c.stdout), &list) // other output has no alerts
-			for _, raw := range list {
-				var a struct {
-					ID      string
-					Details struct{ Cause string }
-				}
-				if json.Unmarshal(raw, &a) == nil && a.Details.Cause != "" {
-					ids[alert{text: string(raw)}.call()] = a.ID
-				}
-			}
-		}
-	}
-	return ids
 }
 
 func isPreviewIn(o outcome, c typedCommand) bool {
