@@ -105,6 +105,11 @@ var corrections = []*correction{
 	{
 		since: "v0.9.0", commands: "`deny ID`, `quarantine`",
 		result: "During a quarantine, they also list the calls and the clients that only it blocks.",
+		explains: func(d difference) bool {
+			// A daemon of v0.8.0 that has already seen the annotation lists only the calls of the service to itself.
+			addsClient := d.in("quarantine") && d.subject == ".clients[]" && d.want == nil && d.current.isInKubernetes()
+			return addsClient && slices.Equal(decodeAs[struct{ Clients []string }](decodeAll(d.previous.stdout)).Clients, d.previous.args)
+		},
 	},
 	{
 		since: "v0.9.0", commands: "`alerts`",

@@ -112,6 +112,10 @@ func TestCorrectionsTellNearMisses(t *testing.T) {
 		}})
 		return difference{subject: ".denials[]", want: denial, currentAlerts: []listedAlert{a}, previous: protect, current: protect}
 	}
+	withClient := func(former string) difference {
+		quarantine := typed("quarantine shop/db --yes", `{"clients":["`+former+`"]}`)
+		return difference{subject: ".clients[]", got: "shop/web", previous: quarantine, current: quarantine}
+	}
 
 	for _, c := range []struct {
 		name     string
@@ -123,6 +127,8 @@ func TestCorrectionsTellNearMisses(t *testing.T) {
 		{"the service counts as done", withoutBlockers("", ""), false},
 		{"the warning about a rename", warning("to carry the policies over, run a command"), true},
 		{"another warning", warning("the disk is full"), false},
+		{"the quarantine hid its clients", withClient("shop/db"), true},
+		{"the quarantine had other clients", withClient("shop/api"), false},
 		{"the call is acknowledged", withoutDenial(call{"shop/web", "shop/db", 5432}), true},
 		{"another port is acknowledged", withoutDenial(call{"shop/web", "shop/db", 8080}), false},
 		{"another client is acknowledged", withoutDenial(call{"shop/api", "shop/db", 5432}), false},
