@@ -6,13 +6,15 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"slices"
 	"testing"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 )
 
 // TestMixedReleases rolls one host back to the release in BULKHEAD_OLD_BIN, and upgrades it again. Changes and the
-// emergency switch pass in both directions, and those of an upgraded host are whole on the others.
+// emergency switch pass in both directions, and those of an upgraded host are whole on the others. Each host
+// can compare its position with those of the others.
 func TestMixedReleases(t *testing.T) {
 	r := startRenames(t, threeNodes(t), 60)
 	restartWith := func(bin string) {
@@ -33,6 +35,16 @@ func TestMixedReleases(t *testing.T) {
 	r.write("n3")
 	r.await(r.Names()...)
 	must(t, r.AwaitAgreement(r.ctx))
+	for _, n := range r.Names() {
+		must(t, Until(r.ctx, "equal positions in the status of "+n, func(ctx context.Context) (string, error) {
+			status, err := r.API(n).ClusterStatus(ctx)
+			differs := func(m api.ClusterMember) bool { return m.Error != "" || !m.Agrees || m.Behind+m.Ahead > 0 }
+			if len(status.Members) != len(r.Names()) || slices.ContainsFunc(status.Members, differs) {
+				return fmt.Sprintf("%+v", status.Members), err
+			}
+			return "", err
+		}))
+	}
 
 	for i, writer := range []string{"n1", "n3", "n3", "n2"} {
 		request := []api.ApplyRequest{{Mode: "learn", Services: []string{"*"}}, {Do: api.DoLift}}[i%2]
