@@ -16,7 +16,10 @@ const (
 	maxFailureReuse = 2 * Deadline
 	// maxProblemReuse limits the age of a reused response that reports a problem, because nothing announces its end.
 	maxProblemReuse = time.Minute
-	pruneEvery      = time.Minute
+	// maxOutdatedUse limits the age of a response that [Asking] still uses while a node that has changed is asked again. It
+	// exceeds the time between two polls of the webhook, so that a busy node does not count as missing.
+	maxOutdatedUse = 15 * time.Second
+	pruneEvery     = time.Minute
 )
 
 var errNoResponse = errors.New("it has not responded yet")
@@ -47,11 +50,13 @@ func (o outcome[A]) expired() bool {
 // Get returns the latest response of a node if ctx accepts it and the node has published no change since, or if ctx does not
 // ask that node. Otherwise it calls ask.
 func (r *Recent[A]) Get(ctx context.Context, h *Hub, node string, ask func() (A, error)) (A, error) {
-	published := h.published(node)
+	published, asks := h.published(node), Asks(ctx, node)
 	r.mu.Lock()
 	o, found := r.byNode[node]
+	if asks && o.published != published && time.Since(o.asked) > maxOutdatedUse {
+		delete(r.byNode, node)
+	}
 	r.mu.Unlock()
-	asks := Asks(ctx, node)
 	switch {
 	case !asks && !found:
 		return o.value, errNoResponse
@@ -112,7 +117,7 @@ func accepts(ctx context.Context, node string, asked time.Time) bool {
 type asksKey struct{}
 
 // Asking returns a context that asks only the selected nodes for a response that can be reused. For any other node it uses the
-// latest response, whatever its age.
+// latest response, whatever its age, unless the node has changed and is being asked again.
 func Asking(ctx context.Context, selected func(node string) bool) context.Context {
 	return context.WithValue(ctx, asksKey{}, selected)
 }

@@ -3,6 +3,7 @@ package integration
 import (
 	"net/netip"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -150,4 +151,38 @@ func TestKnownEvidenceNeedsNoNode(t *testing.T) {
 			t.Errorf("two sweeps asked a node %d times for its rules, want once", got)
 		}
 	})
+}
+
+// The node may have run a job since its report. No poll waits for it, because the job has ended.
+func TestKnownEvidenceOmitsOutdatedReports(t *testing.T) {
+	for name, change := range map[string]func(*pool, *machine) *machine{
+		"published": func(p *pool, m *machine) *machine {
+			if _, err := m.Cluster.State.Write(gossip.Endpoints, gossip.Entry{Key: "changed", Value: []byte{1}}); err != nil {
+				p.t.Fatal(err)
+			}
+			return m
+		},
+		"restarted": func(p *pool, m *machine) *machine { p.fail(m); return p.join(m) },
+		"replaced":  func(p *pool, m *machine) *machine { p.fail(m); p.deletePod(m); return p.join(p.reimage(m)) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			simulate(t, func(p *pool) {
+				query, worker := p.stable[0].Query, p.join(p.next())
+				ctx := api.WithReportsSince(p.t.Context(), time.Now())
+				query.Sweep(ctx, nil)
+				worker = change(p, worker)
+				time.Sleep(time.Minute)
+
+				p.powerOff(worker)
+				p.network.plug(worker.addr, worker.addr) // requests hang
+				var sweep sync.WaitGroup
+				defer sweep.Wait()
+				sweep.Go(func() { query.Sweep(ctx, nil) })
+				time.Sleep(300 * time.Millisecond)
+				if gaps := query.Known(ctx).Absences; len(gaps) != 1 {
+					p.t.Errorf("got the absences %v, want that of the node", gaps)
+				}
+			})
+		})
+	}
 }
