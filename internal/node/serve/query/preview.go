@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/flow"
@@ -119,12 +120,19 @@ func (q *Service) AffectedNodes(p *change.Plan) (affected, nearby map[string]boo
 // Poll asks some nodes for their reports, for [Service.Known]. It calls done once for each, when the node has responded or failed.
 func (q *Service) Poll(ctx context.Context, nodes []string, done func(node string)) {
 	roster, report := q.Hub.Roster(), q.Cluster.Reporter()
+	var pulled atomic.Bool // one differing ledger is enough, and the other nodes need not wait for it
+	lookups := func(ctx context.Context, node string) {
+		l, _ := q.calls.lookups.Ask(ctx, node, struct{}{})
+		if l.Ledger != 0 && l.Ledger != q.Ledger.Sum() && !pulled.Swap(true) {
+			q.Ledger.CatchUp(ctx, map[uint64]string{l.Ledger: node})
+		}
+	}
 	fanout.Each(ctx, nodes, func(ctx context.Context, node string) {
 		defer done(node)
 		if node != q.Config.Node && roster.Of(node) == fanout.NodePresent { // failures are kept like responses
 			routine.All(ctx,
 				func(ctx context.Context) { _, _ = report(ctx, node) },
-				func(ctx context.Context) { _, _ = q.calls.lookups.Ask(ctx, node, struct{}{}) })
+				func(ctx context.Context) { lookups(ctx, node) })
 		}
 	})
 }

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
@@ -13,6 +14,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/gossip"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/ledger"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -185,4 +187,23 @@ func TestKnownEvidenceOmitsOutdatedReports(t *testing.T) {
 			})
 		})
 	}
+}
+
+// In a small cluster, a preview polls all nodes, which leaves none to the sweep.
+func TestPollCatchesUpWithTheLedger(t *testing.T) {
+	simulate(t, func(p *pool) {
+		asking, other := p.stable[0], p.stable[1]
+		until := time.Now().Add(time.Hour)
+		rules := ledger.Rules[int]{Merge: func(a, b int) int { return max(a, b) }, Until: func(int) time.Time { return until }, Bytes: 1 << 10}
+		synctest.Wait()
+		records := ledger.Register(asking.Ledger, "test", rules)
+		ledger.Register(other.Ledger, "test", rules).AddLocal("of a removed node", 1)
+
+		asking.Query.Sweep(p.t.Context(), map[string]bool{other.name: true})
+		asking.Query.Poll(p.t.Context(), []string{other.name}, func(string) {
+			if len(records.All()) != 1 {
+				p.t.Error("the poll has ended without the record")
+			}
+		})
+	})
 }
