@@ -157,6 +157,7 @@ func TestHungNodeHoldsBackOnlyItsPreviews(t *testing.T) {
 				t.Errorf("the survey for node %s: current is %v", node, current)
 			}
 		}
+		synctest.Wait() // for the sweep, which no preview has seen end
 		if want := []string{"a+hung", "b", "c"}; !slices.Equal(c.polls, want) || c.sweeps != 1 {
 			t.Errorf("asked %q with %d sweeps, want %q with 1", c.polls, c.sweeps, want)
 		}
