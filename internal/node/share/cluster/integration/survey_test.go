@@ -3,8 +3,10 @@ package integration
 import (
 	"net/netip"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
@@ -12,6 +14,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/gossip"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/ledger"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -149,5 +152,58 @@ func TestKnownEvidenceNeedsNoNode(t *testing.T) {
 		if got := asked.Load(); got != 1 {
 			t.Errorf("two sweeps asked a node %d times for its rules, want once", got)
 		}
+	})
+}
+
+// The node may have run a job since its report. No poll waits for it, because the job has ended.
+func TestKnownEvidenceOmitsOutdatedReports(t *testing.T) {
+	for name, change := range map[string]func(*pool, *machine) *machine{
+		"published": func(p *pool, m *machine) *machine {
+			if _, err := m.Cluster.State.Write(gossip.Endpoints, gossip.Entry{Key: "changed", Value: []byte{1}}); err != nil {
+				p.t.Fatal(err)
+			}
+			return m
+		},
+		"restarted": func(p *pool, m *machine) *machine { p.fail(m); return p.join(m) },
+		"replaced":  func(p *pool, m *machine) *machine { p.fail(m); p.deletePod(m); return p.join(p.reimage(m)) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			simulate(t, func(p *pool) {
+				query, worker := p.stable[0].Query, p.join(p.next())
+				ctx := api.WithReportsSince(p.t.Context(), time.Now())
+				query.Sweep(ctx, nil)
+				worker = change(p, worker)
+				time.Sleep(time.Minute)
+
+				p.powerOff(worker)
+				p.network.plug(worker.addr, worker.addr) // requests hang
+				var sweep sync.WaitGroup
+				defer sweep.Wait()
+				sweep.Go(func() { query.Sweep(ctx, nil) })
+				time.Sleep(300 * time.Millisecond)
+				if gaps := query.Known(ctx).Absences; len(gaps) != 1 {
+					p.t.Errorf("got the absences %v, want that of the node", gaps)
+				}
+			})
+		})
+	}
+}
+
+// In a small cluster, a preview polls all nodes, which leaves none to the sweep.
+func TestPollCatchesUpWithTheLedger(t *testing.T) {
+	simulate(t, func(p *pool) {
+		asking, other := p.stable[0], p.stable[1]
+		until := time.Now().Add(time.Hour)
+		rules := ledger.Rules[int]{Merge: func(a, b int) int { return max(a, b) }, Until: func(int) time.Time { return until }, Bytes: 1 << 10}
+		synctest.Wait()
+		records := ledger.Register(asking.Ledger, "test", rules)
+		ledger.Register(other.Ledger, "test", rules).AddLocal("of a removed node", 1)
+
+		asking.Query.Sweep(p.t.Context(), map[string]bool{other.name: true})
+		asking.Query.Poll(p.t.Context(), []string{other.name}, func(string) {
+			if len(records.All()) != 1 {
+				p.t.Error("the poll has ended without the record")
+			}
+		})
 	})
 }
