@@ -2,6 +2,7 @@ package record_test
 
 import (
 	"fmt"
+	"math"
 	"os"
 	"path/filepath"
 	"slices"
@@ -170,4 +171,24 @@ func TestDeletionBeforeACrashIsListedOnce(t *testing.T) {
 			t.Errorf("got the changes %v, want a creation and a deletion after %v", got, want)
 		}
 	})
+}
+
+func TestNumbersReturnFromAFalseFuture(t *testing.T) {
+	for _, stored := range []uint64{uint64(time.Now().AddDate(10, 0, 0).Unix()), math.MaxUint64} {
+		dir, server := t.TempDir(), &livetest.Server{}
+		kubeconfig := livetest.Kubeconfig(t, server.Start(t, nil))
+		earlier := nodetest.Open(t, dir, time.Now)
+		if err := store.PutValue(earlier.Store, store.ListedChange, stored); err != nil {
+			t.Fatal(err)
+		}
+		earlier.Store.Close()
+
+		n, _ := nodetest.Follow(t, dir, kubeconfig)
+		n.Kubernetes.CatchUp(t.Context())
+		awaitChange(t, n, func() { server.Apply(t, policyWithPort(80)) })
+		got := listedNumbers(t, n)
+		if len(got) != 1 || time.Until(time.Unix(int64(got[0]), 0)).Abs() > time.Minute {
+			t.Errorf("after %d: got the changes %v, want one with the current time", stored, got)
+		}
+	}
 }

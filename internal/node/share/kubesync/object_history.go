@@ -61,12 +61,20 @@ func (k *API) ResumeHistory(recorded iter.Seq[api.RecordedChange]) {
 	if err := store.ReadValue(k.store, store.ListedChange, &h.stored); err != nil {
 		k.log.Warn("number of the latest change not read", "err", err)
 	}
+
+	// A number far ahead comes from a wrong clock or from damage. All nodes would adopt its successors, and keep them for ever.
+	limit := uint64(k.now().Add(keepChanges).Unix())
+	if h.stored > limit {
+		h.stored = 0
+	}
 	h.highest, h.deleted = h.stored, map[string]bool{}
 	for r := range recorded {
 		if r.Cause != store.SourceKubernetes {
 			continue
 		}
-		h.highest = max(h.highest, r.Number)
+		if r.Number <= limit {
+			h.highest = max(h.highest, r.Number)
+		}
 		for _, e := range policyhistory.ObjectChangeOf(r).Policies {
 			if _, hasLater := h.deleted[editKey(e)]; !hasLater {
 				h.deleted[editKey(e)] = e.Removed
