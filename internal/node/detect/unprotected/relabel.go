@@ -49,8 +49,7 @@ func (p labelPatch) applyTo(current identity.Labels) identity.Labels {
 // relabeler advises on the findings of one alert.
 type relabeler struct {
 	*Watcher
-	state       *state.State
-	controllers map[string][]state.Controller // that were read, by namespace
+	state *state.State
 }
 
 // advise returns the commands that restore the labels of a service. It returns nil unless they restore all of its loss.
@@ -173,14 +172,7 @@ func (l relabeler) command(ctx context.Context, x *identity.Workload, patch labe
 
 // controllerOf finds the controller of a pod by its selector and its name, because the selectors of controllers can overlap.
 func (l relabeler) controllerOf(ctx context.Context, x *identity.Workload) (best state.Controller, found bool) {
-	if _, isRead := l.controllers[x.Namespace]; !isRead {
-		list, err := l.hooks.Controllers(ctx, x.Namespace)
-		if err != nil {
-			l.env.Log.Warn("controllers not read, so no command restores their labels", "namespace", x.Namespace, "err", err)
-		}
-		l.controllers[x.Namespace] = list
-	}
-	for _, c := range l.controllers[x.Namespace] {
+	for _, c := range l.controllersIn(ctx, x.Namespace) {
 		owns := c.Kind == restart.ControllerKind(x.Labels) && strings.HasPrefix(x.Name, c.Name+"-") && selects(&c.Selector, x.Labels)
 		if owns && len(c.Name) > len(best.Name) {
 			best, found = c, true

@@ -177,7 +177,7 @@ func (w *Watcher) restoring(ctx context.Context, s *state.State, words directory
 
 	ctx, cancel := context.WithTimeout(ctx, journalWait)
 	defer cancel()
-	labels := relabeler{w, s, map[string][]state.Controller{}}
+	labels := relabeler{w, s}
 
 	var modes, policies []finding
 	for _, f := range group {

@@ -93,7 +93,7 @@ func (w *Watcher) changesOf(ctx context.Context, l loss) (out []attributed) {
 	for _, f := range l.findings {
 		namespaces = append(namespaces, f.Namespace)
 	}
-	h, commands := w.hooks.Changes(ctx), w.commandsIn(ctx, namespaces)
+	h, commands := w.objectHistory(ctx), w.commandsIn(ctx, namespaces)
 	causes := policyhistory.CausesOf(slices.Concat(h.Changes, h.Earlier), commands)
 	for i, c := range h.Changes {
 		byCommands, byTools := edits{c.Policies, c.Modes}.where(func(j int, _ write) bool { return causes[i][j] != nil })

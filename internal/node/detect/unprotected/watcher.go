@@ -9,7 +9,7 @@
 //   - journal.go recognizes the commands of the kubectl plugin, which reach a daemon like the writes of any other tool;
 //   - findings.go decides which differences are reported, episodes.go groups them into alerts, and text.go words those;
 //   - undo.go finds the changes whose undo restores a loss, and rewind.go decides whether they can still be undone;
-//   - relabel.go finds the commands that restore the labels of pods.
+//   - relabel.go finds the commands that restore the labels of pods, and reads.go keeps what both have read.
 package unprotected
 
 import (
@@ -59,6 +59,7 @@ type Watcher struct {
 	settled *state.State // the last state in which nothing was lacking
 	lapses  map[subject]*lapse
 	sent    map[string]string // the essence of each open alert that this daemon has sent, by episode
+	reads   reads
 
 	warnings int // the number of those in status
 }
@@ -223,6 +224,9 @@ func (w *Watcher) followQueue() (s *state.State, watches bool) {
 	w.queue = nil
 	w.mu.Unlock()
 
+	if len(queue) > 0 {
+		w.reads.history = nil
+	}
 	if !w.load(s) {
 		return s, false
 	}

@@ -48,6 +48,7 @@ type rig struct {
 	ledger  *ledger.Ledger     // nil without a cluster
 
 	controllers []state.Controller
+	reads       int // of the controllers and the object history
 }
 
 func (r *rig) Peers() (alive, down []string)                               { return r.others, nil }
@@ -101,14 +102,20 @@ func (r *rig) start() {
 	r.watcher.Connect(unprotected.Hooks{
 		Alerts: func(alert.Kind) []alert.Alert { return r.alerts }, CloseAlert: r.ack, Synced: func() bool { return true },
 		Journal:     r.readJournal,
-		Controllers: func(context.Context, string) ([]state.Controller, error) { return r.controllers, nil },
+		Controllers: r.readControllers,
 		Changes:     r.allChanges,
 		Terminating: func(w *identity.Workload) bool { return w.Namespace == r.deleted },
 	})
 	r.watcher.Restore()
 }
 
+func (r *rig) readControllers(context.Context, string) ([]state.Controller, error) {
+	r.reads++
+	return slices.Clone(r.controllers), nil
+}
+
 func (r *rig) allChanges(context.Context) api.ObjectHistory {
+	r.reads++
 	return api.ObjectHistory{Since: r.since, Changes: r.changes, Earlier: r.earlier}
 }
 
