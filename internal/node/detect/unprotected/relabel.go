@@ -63,8 +63,15 @@ func (l relabeler) advise(ctx context.Context, f finding) (list []advice.Advice)
 	}
 
 	for _, x := range l.state.View.In(f.Namespace) {
-		if x.Service != f.Service || !state.Runs(x) || l.hooks.Terminating(x) || !lacks(x) {
+		isMember := x.Service == f.Service && l.counts(l.state, x)
+		if !isMember || !lacks(x) {
 			continue
+		}
+		if l.state.QuarantineOf(x) != nil { // its user may have followed the advice to take it out of its Services
+			return nil
+		}
+		if l.env.Index.IsStray(x) { // it may never have had the labels, and would get the service's calls and permissions
+			return nil
 		}
 
 		patch, restored := l.patchFor(r, x), *x

@@ -169,3 +169,34 @@ func TestLabelsChangeUnderTheSwitch(t *testing.T) {
 	r.kubectl(r.expect("high: shop/db lost the isolation of ingress").Details.Advice[0].Command)
 	r.expect()
 }
+
+func TestSomePodsGetNoLabels(t *testing.T) {
+	for name, happen := range map[string]func(*rig){
+		"it was quarantined and taken out of its Service": func(r *rig) {
+			r.Desired.SetNamespaceQuarantines("shop", `[{"kind": "`+api.QuarantineOfWorkload+`", "name": "shop-db-1"}]`)
+			r.setLabels(patched(r.db().Labels, identity.Labels{"app": ""}))
+		},
+		"it only claims to be part of the service": func(r *rig) {
+			pod := *r.db()
+			pod.Ownership = identity.ByOwner
+			r.Index.Upsert(pod)
+			pod.ID, pod.Name, pod.Addrs, pod.Ownership = "shop/debug", "debug", nil, identity.ByLabels
+			pod.Labels = identity.Labels{"name": "db"}
+			r.Index.Upsert(pod)
+		},
+		"it is a container on a host": func(r *rig) {
+			r.Index.Upsert(identity.Workload{
+				ID: "host/db", Namespace: "shop", Name: "db", Service: r.db().Service, Node: "host", Source: identity.SourceGossip,
+			})
+			r.rollOut(identity.Labels{"app": "redis"})
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newDeployment(t)
+			happen(r)
+			if a := r.expect("shop/db lost"); strings.Contains(a.Advice, "label pod") {
+				t.Errorf("got %q, want no labels for that workload", a.Advice)
+			}
+		})
+	}
+}

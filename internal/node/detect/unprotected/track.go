@@ -43,12 +43,10 @@ type members map[subject][]*identity.Workload
 func (w *Watcher) running(s *state.State, namespaces []string) members {
 	out := members{}
 	for _, x := range s.View.Workloads {
-		_, isInKubernetes := s.View.Nodes[x.Node]
-		isWatched := s.View.IsHere(x) || w.owner == "" && isInKubernetes
-		if !isWatched || !state.Runs(x) || s.Unidentified[x.ID] != nil || namespaces != nil && !slices.Contains(namespaces, x.Namespace) {
+		if namespaces != nil && !slices.Contains(namespaces, x.Namespace) {
 			continue
 		}
-		if w.env.Config.Kubernetes != nil && w.hooks.Terminating(x) { // the pods of a deleted service outlast its policies
+		if !w.counts(s, x) {
 			continue
 		}
 
@@ -64,6 +62,16 @@ func (w *Watcher) running(s *state.State, namespaces []string) members {
 		}
 	}
 	return out
+}
+
+// counts reports whether a workload is watched, and runs.
+func (w *Watcher) counts(s *state.State, x *identity.Workload) bool {
+	_, isInKubernetes := s.View.Nodes[x.Node]
+	isWatched := s.View.IsHere(x) || w.owner == "" && isInKubernetes
+	if !isWatched || !state.Runs(x) || s.Unidentified[x.ID] != nil {
+		return false
+	}
+	return w.env.Config.Kubernetes == nil || !w.hooks.Terminating(x) // the pods of a deleted service outlast its policies
 }
 
 // workloadsOf returns the workloads of a subject, or a stand-in for its next one. It returns nil if there is neither.
