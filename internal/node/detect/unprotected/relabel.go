@@ -89,30 +89,44 @@ func (l relabeler) advise(ctx context.Context, f finding) (list []advice.Advice)
 	return list
 }
 
-// patchFor restores the labels that any policy selects. It removes a new label only if a recorded policy selects by it.
+// patchFor restores the labels that any policy selects. It removes a label only if a recorded policy rejects it, because the
+// record also lacks those that differ between pods.
 func (l relabeler) patchFor(r record, x *identity.Workload) labelPatch {
 	patch := labelPatch{}
 	for _, p := range l.state.Policies.Set.Policies() {
-		for i, selector := range podSelectors(p, x.Namespace) {
-			keys := slices.Collect(maps.Keys(selector.MatchLabels))
-			for _, e := range selector.MatchExpressions {
-				keys = append(keys, e.Key)
-			}
-			for _, key := range keys {
-				was, had := r.Labels[key]
-				switch is, has := x.Labels[key]; {
-				case had && (!has || is != was):
-					patch[key] = &was
-				case has && !had && !naming.PerWorkload[key] && i == 0 && slices.Contains(r.Policies, p.Key().String()):
-					patch[key] = nil
+		if slices.Contains(r.Policies, p.Key().String()) {
+			for _, term := range termsOf(&p.Spec.PodSelector) {
+				_, had := r.Labels[term.Key()]
+				isAdded := !had && !naming.PerWorkload[term.Key()]
+				if isAdded && !term.Matches(labels.Set(x.Labels)) {
+					patch[term.Key()] = nil
 				}
+			}
+		}
+		for _, term := range termsOf(podSelectors(p, x.Namespace)...) {
+			was, had := r.Labels[term.Key()]
+			is, has := x.Labels[term.Key()]
+			isKept := has && is == was
+			if had && !isKept {
+				patch[term.Key()] = &was
 			}
 		}
 	}
 	return patch
 }
 
-// podSelectors returns those of a policy that may select pods in a namespace. Its own comes before those of its peers.
+// termsOf returns the requirements of the selectors that are valid.
+func termsOf(selectors ...*metav1.LabelSelector) (list labels.Requirements) {
+	for _, s := range selectors {
+		if selector, err := metav1.LabelSelectorAsSelector(s); err == nil {
+			terms, _ := selector.Requirements()
+			list = append(list, terms...)
+		}
+	}
+	return list
+}
+
+// podSelectors returns those of a policy that may select pods in a namespace.
 func podSelectors(p *policy.Policy, namespace string) (list []*metav1.LabelSelector) {
 	mayApply := p.Namespace == "" || p.Namespace == namespace
 	if mayApply {

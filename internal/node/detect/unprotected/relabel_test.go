@@ -200,3 +200,17 @@ func TestSomePodsGetNoLabels(t *testing.T) {
 		})
 	}
 }
+
+func TestLabelThatDiffersBetweenPodsStays(t *testing.T) {
+	r := newDeployment(t)
+	r.object("shop/db", "podSelector: {matchLabels: {app: db}, matchExpressions: [{key: role, operator: NotIn, values: [debug]}]}, "+
+		"policyTypes: [Ingress]")
+	replica := *r.db()
+	replica.ID, replica.Name, replica.Addrs = "shop/replica", "shop-db-2", nil
+	r.Index.Upsert(replica)
+	r.setLabels(patched(r.db().Labels, identity.Labels{"role": "primary"}))
+	r.expect()
+
+	r.setLabels(patched(r.db().Labels, identity.Labels{"app": "redis"}))
+	r.expect("label pod shop-db-1 --overwrite app=db;")
+}
