@@ -23,12 +23,20 @@ import (
 // A label is selected by the policies of its service and by those of the peers. Restoring it repairs all of them in one step,
 // while new policies would have to be learned and tried first.
 
-// commonLabels returns the labels that some workloads share, without those that a controller generates.
+// maxLabelBytes limits the labels of a record, because the ledger drops large records, and others once it is full.
+const maxLabelBytes = 1024
+
+// commonLabels returns the labels that some workloads share, without those that a controller generates. It returns nil if
+// they are too long.
 func commonLabels(workloads []*identity.Workload) identity.Labels {
 	common := maps.Clone(workloads[0].Labels)
 	maps.DeleteFunc(common, func(key, value string) bool {
-		return naming.PerWorkload[key] || slices.ContainsFunc(workloads, func(x *identity.Workload) bool { return x.Labels[key] != value })
+		differs := func(x *identity.Workload) bool { return x.Labels[key] != value }
+		return naming.PerWorkload[key] || slices.ContainsFunc(workloads, differs)
 	})
+	if len(labels.Set(common).String()) > maxLabelBytes {
+		return nil
+	}
 	return common
 }
 

@@ -214,3 +214,19 @@ func TestLabelThatDiffersBetweenPodsStays(t *testing.T) {
 	r.setLabels(patched(r.db().Labels, identity.Labels{"app": "redis"}))
 	r.expect("label pod shop-db-1 --overwrite app=db;")
 }
+
+func TestManyLabelsDoNotCostTheRecord(t *testing.T) {
+	r := newDeployment(t)
+	many := identity.Labels{}
+	for i := range 4000 {
+		many[fmt.Sprint("label-", i)] = strings.Repeat("x", 63)
+	}
+	r.rollOut(many)
+	r.object("shop/db", "podSelector: {matchLabels: {app: db}}, policyTypes: [Ingress, Egress]")
+	r.expect()
+
+	r.stop()
+	r.start()
+	r.rollOut(identity.Labels{"app": "redis"})
+	r.expect("shop/db lost the isolation of ingress and the isolation of egress")
+}
