@@ -127,7 +127,8 @@ func (h *joinedObjectHistory) after(n uint64) (api.ObjectHistory, error) {
 		later = later[:end]
 	}
 
-	if !isSeen && n/entriesPerSecond < h.seen.Since || slices.ContainsFunc(later, func(c *joinedChange) bool { return !c.followed }) {
+	isTooEarly := !isSeen && n/entriesPerSecond < h.seen.Since
+	if isTooEarly || slices.ContainsFunc(later, func(c *joinedChange) bool { return !c.followed }) {
 		return api.ObjectHistory{}, notFollowed(n)
 	}
 	return h.only(func(c *joinedChange) bool { return slices.Contains(later, c) }), nil

@@ -47,7 +47,8 @@ func (p labelPatch) applyTo(current identity.Labels) identity.Labels {
 	out := identity.Labels{}
 	maps.Copy(out, current)
 	for key, value := range p {
-		if delete(out, key); value != nil {
+		delete(out, key)
+		if value != nil {
 			out[key] = *value
 		}
 	}
@@ -176,7 +177,9 @@ func (l relabeler) command(ctx context.Context, x *identity.Workload, patch labe
 		c, found := l.controllerOf(ctx, x)
 		template := patch.applyTo(c.Labels)
 		switch {
-		case !found || !selects(&c.Selector, template): // a selector is immutable
+		case !found:
+			return ""
+		case !selects(&c.Selector, template): // a selector is immutable
 			return ""
 		case maps.Equal(template, c.Labels): // only the pod was changed
 		case c.Rolls:
@@ -202,7 +205,8 @@ func (l relabeler) command(ctx context.Context, x *identity.Workload, patch labe
 // controllerOf finds the controller of a pod by its selector and its name, because the selectors of controllers can overlap.
 func (l relabeler) controllerOf(ctx context.Context, x *identity.Workload) (best state.Controller, found bool) {
 	for _, c := range l.controllersIn(ctx, x.Namespace) {
-		owns := c.Kind == restart.ControllerKind(x.Labels) && strings.HasPrefix(x.Name, c.Name+"-") && selects(&c.Selector, x.Labels)
+		isNamed := c.Kind == restart.ControllerKind(x.Labels) && strings.HasPrefix(x.Name, c.Name+"-")
+		owns := isNamed && selects(&c.Selector, x.Labels)
 		if owns && len(c.Name) > len(best.Name) {
 			best, found = c, true
 		}

@@ -114,7 +114,8 @@ func TestAdviceRestoresLabels(t *testing.T) {
 			r := newDeployment(t)
 			want := r.matrix()
 			r.controllers[0].Labels["version"] = "2" // no policy selects it, so it must stay
-			if happen(r); slices.Equal(r.matrix(), want) {
+			happen(r)
+			if slices.Equal(r.matrix(), want) {
 				t.Fatal("nothing was lost")
 			}
 

@@ -184,7 +184,8 @@ func (w *Watcher) restoring(ctx context.Context, s *state.State, words directory
 		if canUndo && isSeen(f) {
 			continue
 		}
-		switch relabeling := labels.advise(ctx, f); {
+		relabeling := labels.advise(ctx, f)
+		switch {
 		case f.quarantine != "":
 			c := command.Quarantine(f.target().Shown(s.View))
 			if until := w.records[f.subject].Until; !until.IsZero() {

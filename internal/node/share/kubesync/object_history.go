@@ -177,7 +177,9 @@ func (h *objectHistory) record(p *desired.Plan, objects map[string]*live.Object,
 	for key := range keys {
 		// An object without a time comes from a list. So does a repeated deletion, which the cache missed before a crash.
 		o := objects[key]
-		isLate = isLate || o != nil && o.Seen.IsZero() || o == nil && h.deleted[key]
+		isListed := o != nil && o.Seen.IsZero()
+		isRepeated := o == nil && h.deleted[key]
+		isLate = isLate || isListed || isRepeated
 		continues = continues && !h.edited[key]
 		delete(h.deleted, key)
 	}
