@@ -23,12 +23,20 @@ import (
 // A label is selected by the policies of its service and by those of the peers. Restoring it repairs all of them in one step,
 // while new policies would have to be learned and tried first.
 
-// commonLabels returns the labels that some workloads share, without those that a controller generates.
+// maxLabelBytes limits the labels of a record, because the ledger drops large records, and others once it is full.
+const maxLabelBytes = 1024
+
+// commonLabels returns the labels that some workloads share, without those that a controller generates. It returns nil if
+// they are too long.
 func commonLabels(workloads []*identity.Workload) identity.Labels {
 	common := maps.Clone(workloads[0].Labels)
 	maps.DeleteFunc(common, func(key, value string) bool {
-		return naming.PerWorkload[key] || slices.ContainsFunc(workloads, func(x *identity.Workload) bool { return x.Labels[key] != value })
+		differs := func(x *identity.Workload) bool { return x.Labels[key] != value }
+		return naming.PerWorkload[key] || slices.ContainsFunc(workloads, differs)
 	})
+	if len(labels.Set(common).String()) > maxLabelBytes {
+		return nil
+	}
 	return common
 }
 
@@ -39,7 +47,8 @@ func (p labelPatch) applyTo(current identity.Labels) identity.Labels {
 	out := identity.Labels{}
 	maps.Copy(out, current)
 	for key, value := range p {
-		if delete(out, key); value != nil {
+		delete(out, key)
+		if value != nil {
 			out[key] = *value
 		}
 	}
@@ -49,8 +58,7 @@ func (p labelPatch) applyTo(current identity.Labels) identity.Labels {
 // relabeler advises on the findings of one alert.
 type relabeler struct {
 	*Watcher
-	state       *state.State
-	controllers map[string][]state.Controller // that were read, by namespace
+	state *state.State
 }
 
 // advise returns the commands that restore the labels of a service. It returns nil unless they restore all of its loss.
@@ -64,8 +72,15 @@ func (l relabeler) advise(ctx context.Context, f finding) (list []advice.Advice)
 	}
 
 	for _, x := range l.state.View.In(f.Namespace) {
-		if x.Service != f.Service || !state.Runs(x) || l.hooks.Terminating(x) || !lacks(x) {
+		isMember := x.Service == f.Service && l.counts(l.state, x)
+		if !isMember || !lacks(x) {
 			continue
+		}
+		if l.state.QuarantineOf(x) != nil { // its user may have followed the advice to take it out of its Services
+			return nil
+		}
+		if l.env.Index.IsStray(x) { // it may never have had the labels, and would get the service's calls and permissions
+			return nil
 		}
 
 		patch, restored := l.patchFor(r, x), *x
@@ -83,30 +98,44 @@ func (l relabeler) advise(ctx context.Context, f finding) (list []advice.Advice)
 	return list
 }
 
-// patchFor restores the labels that any policy selects. It removes a new label only if a recorded policy selects by it.
+// patchFor restores the labels that any policy selects. It removes a label only if a recorded policy rejects it, because the
+// record also lacks those that differ between pods.
 func (l relabeler) patchFor(r record, x *identity.Workload) labelPatch {
 	patch := labelPatch{}
 	for _, p := range l.state.Policies.Set.Policies() {
-		for i, selector := range podSelectors(p, x.Namespace) {
-			keys := slices.Collect(maps.Keys(selector.MatchLabels))
-			for _, e := range selector.MatchExpressions {
-				keys = append(keys, e.Key)
-			}
-			for _, key := range keys {
-				was, had := r.Labels[key]
-				switch is, has := x.Labels[key]; {
-				case had && (!has || is != was):
-					patch[key] = &was
-				case has && !had && !naming.PerWorkload[key] && i == 0 && slices.Contains(r.Policies, p.Key().String()):
-					patch[key] = nil
+		if slices.Contains(r.Policies, p.Key().String()) {
+			for _, term := range termsOf(&p.Spec.PodSelector) {
+				_, had := r.Labels[term.Key()]
+				isAdded := !had && !naming.PerWorkload[term.Key()]
+				if isAdded && !term.Matches(labels.Set(x.Labels)) {
+					patch[term.Key()] = nil
 				}
+			}
+		}
+		for _, term := range termsOf(podSelectors(p, x.Namespace)...) {
+			was, had := r.Labels[term.Key()]
+			is, has := x.Labels[term.Key()]
+			isKept := has && is == was
+			if had && !isKept {
+				patch[term.Key()] = &was
 			}
 		}
 	}
 	return patch
 }
 
-// podSelectors returns those of a policy that may select pods in a namespace. Its own comes before those of its peers.
+// termsOf returns the requirements of the selectors that are valid.
+func termsOf(selectors ...*metav1.LabelSelector) (list labels.Requirements) {
+	for _, s := range selectors {
+		if selector, err := metav1.LabelSelectorAsSelector(s); err == nil {
+			terms, _ := selector.Requirements()
+			list = append(list, terms...)
+		}
+	}
+	return list
+}
+
+// podSelectors returns those of a policy that may select pods in a namespace.
 func podSelectors(p *policy.Policy, namespace string) (list []*metav1.LabelSelector) {
 	mayApply := p.Namespace == "" || p.Namespace == namespace
 	if mayApply {
@@ -148,7 +177,9 @@ func (l relabeler) command(ctx context.Context, x *identity.Workload, patch labe
 		c, found := l.controllerOf(ctx, x)
 		template := patch.applyTo(c.Labels)
 		switch {
-		case !found || !selects(&c.Selector, template): // a selector is immutable
+		case !found:
+			return ""
+		case !selects(&c.Selector, template): // a selector is immutable
 			return ""
 		case maps.Equal(template, c.Labels): // only the pod was changed
 		case c.Rolls:
@@ -173,15 +204,9 @@ func (l relabeler) command(ctx context.Context, x *identity.Workload, patch labe
 
 // controllerOf finds the controller of a pod by its selector and its name, because the selectors of controllers can overlap.
 func (l relabeler) controllerOf(ctx context.Context, x *identity.Workload) (best state.Controller, found bool) {
-	if _, isRead := l.controllers[x.Namespace]; !isRead {
-		list, err := l.hooks.Controllers(ctx, x.Namespace)
-		if err != nil {
-			l.env.Log.Warn("controllers not read, so no command restores their labels", "namespace", x.Namespace, "err", err)
-		}
-		l.controllers[x.Namespace] = list
-	}
-	for _, c := range l.controllers[x.Namespace] {
-		owns := c.Kind == restart.ControllerKind(x.Labels) && strings.HasPrefix(x.Name, c.Name+"-") && selects(&c.Selector, x.Labels)
+	for _, c := range l.controllersIn(ctx, x.Namespace) {
+		isNamed := c.Kind == restart.ControllerKind(x.Labels) && strings.HasPrefix(x.Name, c.Name+"-")
+		owns := isNamed && selects(&c.Selector, x.Labels)
 		if owns && len(c.Name) > len(best.Name) {
 			best, found = c, true
 		}

@@ -114,7 +114,8 @@ func TestAdviceRestoresLabels(t *testing.T) {
 			r := newDeployment(t)
 			want := r.matrix()
 			r.controllers[0].Labels["version"] = "2" // no policy selects it, so it must stay
-			if happen(r); slices.Equal(r.matrix(), want) {
+			happen(r)
+			if slices.Equal(r.matrix(), want) {
 				t.Fatal("nothing was lost")
 			}
 
@@ -168,4 +169,65 @@ func TestLabelsChangeUnderTheSwitch(t *testing.T) {
 	r.apply(api.ApplyRequest{Do: api.DoLift})
 	r.kubectl(r.expect("high: shop/db lost the isolation of ingress").Details.Advice[0].Command)
 	r.expect()
+}
+
+func TestSomePodsGetNoLabels(t *testing.T) {
+	for name, happen := range map[string]func(*rig){
+		"it was quarantined and taken out of its Service": func(r *rig) {
+			r.Desired.SetNamespaceQuarantines("shop", `[{"kind": "`+api.QuarantineOfWorkload+`", "name": "shop-db-1"}]`)
+			r.setLabels(patched(r.db().Labels, identity.Labels{"app": ""}))
+		},
+		"it only claims to be part of the service": func(r *rig) {
+			pod := *r.db()
+			pod.Ownership = identity.ByOwner
+			r.Index.Upsert(pod)
+			pod.ID, pod.Name, pod.Addrs, pod.Ownership = "shop/debug", "debug", nil, identity.ByLabels
+			pod.Labels = identity.Labels{"name": "db"}
+			r.Index.Upsert(pod)
+		},
+		"it is a container on a host": func(r *rig) {
+			r.Index.Upsert(identity.Workload{
+				ID: "host/db", Namespace: "shop", Name: "db", Service: r.db().Service, Node: "host", Source: identity.SourceGossip,
+			})
+			r.rollOut(identity.Labels{"app": "redis"})
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newDeployment(t)
+			happen(r)
+			if a := r.expect("shop/db lost"); strings.Contains(a.Advice, "label pod") {
+				t.Errorf("got %q, want no labels for that workload", a.Advice)
+			}
+		})
+	}
+}
+
+func TestLabelThatDiffersBetweenPodsStays(t *testing.T) {
+	r := newDeployment(t)
+	r.object("shop/db", "podSelector: {matchLabels: {app: db}, matchExpressions: [{key: role, operator: NotIn, values: [debug]}]}, "+
+		"policyTypes: [Ingress]")
+	replica := *r.db()
+	replica.ID, replica.Name, replica.Addrs = "shop/replica", "shop-db-2", nil
+	r.Index.Upsert(replica)
+	r.setLabels(patched(r.db().Labels, identity.Labels{"role": "primary"}))
+	r.expect()
+
+	r.setLabels(patched(r.db().Labels, identity.Labels{"app": "redis"}))
+	r.expect("label pod shop-db-1 --overwrite app=db;")
+}
+
+func TestManyLabelsDoNotCostTheRecord(t *testing.T) {
+	r := newDeployment(t)
+	many := identity.Labels{}
+	for i := range 4000 {
+		many[fmt.Sprint("label-", i)] = strings.Repeat("x", 63)
+	}
+	r.rollOut(many)
+	r.object("shop/db", "podSelector: {matchLabels: {app: db}}, policyTypes: [Ingress, Egress]")
+	r.expect()
+
+	r.stop()
+	r.start()
+	r.rollOut(identity.Labels{"app": "redis"})
+	r.expect("shop/db lost the isolation of ingress and the isolation of egress")
 }

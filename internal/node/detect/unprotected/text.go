@@ -177,14 +177,15 @@ func (w *Watcher) restoring(ctx context.Context, s *state.State, words directory
 
 	ctx, cancel := context.WithTimeout(ctx, journalWait)
 	defer cancel()
-	labels := relabeler{w, s, map[string][]state.Controller{}}
+	labels := relabeler{w, s}
 
 	var modes, policies []finding
 	for _, f := range group {
 		if canUndo && isSeen(f) {
 			continue
 		}
-		switch relabeling := labels.advise(ctx, f); {
+		relabeling := labels.advise(ctx, f)
+		switch {
 		case f.quarantine != "":
 			c := command.Quarantine(f.target().Shown(s.View))
 			if until := w.records[f.subject].Until; !until.IsZero() {
