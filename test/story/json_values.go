@@ -30,7 +30,8 @@ var varyingParts = []struct {
 }{
 	{regexp.MustCompile(`\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d+)?(Z|[+-]\d\d:\d\d)`), "TIME"},
 	{regexp.MustCompile(`/run/story\d+`), "DIR"},
-	{regexp.MustCompile(`\.yaml:\d+:\d*`), ".yaml:POSITION"}, // a new key or comment moves the rules of a policy
+	{regexp.MustCompile(`\.yaml:\d+:\d*`), ".yaml:POSITION"},         // a new key or comment moves the rules of a policy
+	{regexp.MustCompile(`\b[0-9a-f]{8}([0-9a-f]{56})\b`), "PID${1}"}, // with NRI, the ID of a container begins with its PID
 	{regexp.MustCompile(`/proc/\d+/`), "/proc/PID/"},
 	{regexp.MustCompile(`\(pid \d+\)`), "(pid PID)"},
 	{regexp.MustCompile(`\bbulkhead-\d+\b`), "bulkhead-PID"},
