@@ -140,6 +140,7 @@ type Details struct {
 	Sweep     bool       `json:"sweep,omitempty"`     // port-scan: many of the ports listen, and policy denies them
 	Changes   []string   `json:"changes,omitempty"`   // the changes of its network or programs that can be allowed for the service
 	Responses []Response `json:"responses,omitempty"` // automatic responses
+	Affected  []string   `json:"affected,omitempty"`  // unprotected: one service of each namespace that has lost protection, for at most 100 namespaces
 	Commands  []string   `json:"commands,omitempty"`  // the advised commands that allow or deny its calls, show the alert, or quarantine its workloads
 
 	// each suggested command with its purpose and its calls or services, the narrowest remedy first

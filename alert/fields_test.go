@@ -36,6 +36,7 @@ var detailsFields = map[string]fieldClass{
 	"Sweep":           {fieldMerged, fieldHidden},
 	"Changes":         {fieldMerged, fieldHidden},
 	"Responses":       {fieldMerged, fieldHidden},
+	"Affected":        {fieldMerged, fieldHidden},
 	"Commands":        {fieldKept, fieldHidden},
 	"Advice":          {fieldMerged, fieldHidden},
 	"BeginsIncident":  {fieldKept, fieldHidden},
@@ -78,6 +79,7 @@ func TestFieldsAreClassified(t *testing.T) {
 	seenDetails := func(client string) Details {
 		d := filledWith[Details](1)
 		d.Edges[0].Client, d.Edges[0].Server = client, "shop/db"
+		d.Affected = []string{"shop/db"}
 		a := Alert{Kind: DeniedBy, Client: Party{Service: client}, Server: Party{Service: "shop/db"}, Details: &d}
 		seen, _ := a.SeenFrom("shop")
 		return *seen.Details

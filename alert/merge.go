@@ -28,6 +28,7 @@ func (a *Alert) mergeEvent(o *Alert) {
 			d.Workloads = append(d.Workloads, w)
 		}
 	}
+	d.AddAffected(o.Details.Affected...)
 	for _, f := range o.Details.Frames {
 		d.addFrame(f)
 	}

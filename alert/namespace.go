@@ -31,6 +31,9 @@ func (a *Alert) SeenFrom(namespace string) (Alert, bool) {
 		Details:   &Details{Edges: edges, Acked: details.Acked, Muted: details.Muted},
 	}
 	out.Details.FirstLetThrough, out.Details.LastLetThrough = details.FirstLetThrough, details.LastLetThrough
+	if slices.ContainsFunc(details.Affected, ns.isForeign) {
+		return ns.ownPartOfLoss(out, details.Affected)
+	}
 	if ns.owns(a.Client.Service) {
 		out.Ports = a.Ports
 	} else {
@@ -62,6 +65,32 @@ func (a *Alert) SeenFrom(namespace string) (Alert, bool) {
 	}
 	out.Title = TitleOf(&out)
 	return out, true
+}
+
+// maxAffected limits [Details.Affected], so that the alert can still be shared with other nodes.
+const maxAffected = 100
+
+// AddAffected adds the services whose namespaces the field Affected lacks.
+func (d *Details) AddAffected(services ...string) {
+	for _, service := range services {
+		namespace, _, _ := strings.Cut(service, "/")
+		isListed := slices.ContainsFunc(d.Affected, audience(namespace).owns)
+		if !isListed && len(d.Affected) < maxAffected {
+			d.Affected = append(slices.Clip(d.Affected), service)
+		}
+	}
+}
+
+// ownPartOfLoss rewrites an alert about a loss of protection in several namespaces, whose reason names all of them.
+func (ns audience) ownPartOfLoss(a Alert, affected []string) (Alert, bool) {
+	i := slices.IndexFunc(affected, ns.owns)
+	if i < 0 {
+		return Alert{}, false
+	}
+	a.Client = Party{Service: affected[i]}
+	a.Reason = affected[i] + " has lost protection, together with services of other namespaces; only administrators can see the details"
+	a.Title = TitleOf(&a)
+	return a, true
 }
 
 // audience is the namespace whose users read an alert.

@@ -44,6 +44,7 @@ func (w *Watcher) alertOf(ctx context.Context, s *state.State, e episode, group 
 		a.Reason = fmt.Sprintf("all other services of %s are enforced, but no policy restricts the new %s", e.Scope, namesOf(words, group))
 		a.Advice = "protect it: " + suggest(&a, protecting(words, group)) + "; if it is meant to be open, acknowledge this alert"
 	default:
+		a.Details.AddAffected(storedNames(group)...)
 		mismatches := w.mismatches(s, group)
 		a.Reason = w.describeLoss(s, words, group, mismatches)
 		list, label := w.restoring(ctx, s, words, group), "restore it: "

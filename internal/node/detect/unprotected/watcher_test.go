@@ -2,6 +2,7 @@ package unprotected_test
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"log/slog"
 	"net/netip"
@@ -359,6 +360,31 @@ func TestOneCauseHasOneAlert(t *testing.T) {
 	}
 	r.run("shop/web")
 	r.expect("ops/api, shop/db, shop/web lost")
+}
+
+// Each team learns of its own loss, and nothing about the others.
+func TestTeamsSeeOnlyTheirOwnLoss(t *testing.T) {
+	r := newCluster(t)
+	r.label("shop", nil)
+	alone := r.expect("shop/db, shop/web lost")
+	if seen, _ := alone.SeenFrom("shop"); seen.Reason != alone.Reason {
+		t.Errorf("got %q for a loss in one namespace, want its whole reason", seen.Reason)
+	}
+
+	r = newCluster(t)
+	r.label("shop", nil)
+	r.label("ops", nil)
+	a := r.expect("ops/api, shop/db, shop/web lost")
+	for own, other := range map[string]string{"shop": "ops/", "ops": "shop/"} {
+		seen, visible := a.SeenFrom(own)
+		text, _ := json.Marshal(seen)
+		if !visible || !strings.HasPrefix(seen.Client.Service, own+"/") || strings.Contains(string(text), other) {
+			t.Errorf("%s sees (%t) %s", own, visible, text)
+		}
+	}
+	if seen, visible := a.SeenFrom("pay"); visible {
+		t.Errorf("a third namespace sees %+v", seen)
+	}
 }
 
 func TestChangedLabelIsNamed(t *testing.T) {

@@ -185,6 +185,7 @@ func (s *snapshot) indexAlerts(all []alert.Alert) {
 		a := &all[i]
 		services := []string{a.Client.Service, a.Server.Service}
 		if a.Details != nil {
+			services = append(services, a.Details.Affected...)
 			for _, e := range a.Details.Edges {
 				services = append(services, e.Server)
 			}
