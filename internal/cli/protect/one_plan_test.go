@@ -201,3 +201,14 @@ func TestRevisedNarrowingCoversOnlyWhatWasShown(t *testing.T) {
 		})
 	}
 }
+
+// The revision and the narrowing create the same policy, which replaces a rule that both remove.
+func TestNarrowingInFilesKeepsTheRulesOfItsRevision(t *testing.T) {
+	s, dir := newShop(t), t.TempDir()
+	s.apply("alert", networkPolicy("chart", selectsDB+", ingress: [{from: [{podSelector: {}}]}], egress: [{}]"))
+	s.saveActive(dir)
+	s.protect("", "shop/db "+narrowDB+","+published+"=outside --out "+dir, "revise the policies", "narrow the policies", "!would break")
+	s.sync(dir)
+	s.expect(true, apiCall, nextVisitor)
+	s.expect(false, dbEgress)
+}

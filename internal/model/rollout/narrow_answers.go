@@ -25,23 +25,28 @@ func (r *Run) revisionStep() *Step {
 }
 
 // afterRevision rebases the edits of a narrowing on the revision of the same run, because a shadow is valid only for the
-// version that it was made from.
+// version that it was made from. It omits those that the revision has made, unless they go to files: that step is previewed
+// on the active policies, so it must be complete.
 func (r *Run) afterRevision(docs []Document) (out []Document) {
 	revised := r.revisionStep().Request().Edits
 	for _, d := range docs {
-		if i := indexOfEdit(revised, d.Edit.PolicyName); i >= 0 {
-			both, err := permit.Combine(revised[i], *d.Edit)
-			if err != nil { // as when both create the policy; a narrowing has the rules for the new answers too
-				both = *d.Edit
-			}
-			if both.Before = revised[i].After; both.Before == both.After {
-				continue
-			}
-			if r.Opts.Out == "" || err != nil { // otherwise writing the file combines them
-				d = Edited(both)
-			}
+		i := indexOfEdit(revised, d.Edit.PolicyName)
+		if i < 0 {
+			out = append(out, d)
+			continue
 		}
-		out = append(out, d)
+
+		both, conflict := permit.Combine(revised[i], *d.Edit)
+		if conflict != nil { // as when both create the policy; a narrowing has the rules for the new answers too
+			both = *d.Edit
+		}
+		both.Before = revised[i].After
+		switch {
+		case r.Opts.Out != "" && conflict == nil: // writing the file combines them
+			out = append(out, d)
+		case both.Before != both.After:
+			out = append(out, Edited(both))
+		}
 	}
 	return out
 }
