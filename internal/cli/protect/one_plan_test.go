@@ -212,3 +212,12 @@ func TestNarrowingInFilesKeepsTheRulesOfItsRevision(t *testing.T) {
 	s.expect(true, apiCall, nextVisitor)
 	s.expect(false, dbEgress)
 }
+
+func TestRevisionThatNarrowsEverythingSettlesTheAnswer(t *testing.T) {
+	s := newShop(t)
+	s.apply("alert", nativePolicy("db", selectsDB+", policyTypes: [Ingress, Egress], ingress: [{from: [{podSelector: {}}]}]"))
+	s.protect("", "shop/db "+narrowDB+","+published+"=outside", "revise the policies", "!try narrower", "!waits", "!--answer")
+	s.protect("", "shop/db --yes", "!Narrow it?", finished)
+	s.expect(true, apiCall, nextVisitor)
+	s.expect(false, call{"shop/api", "shop/db", 22})
+}

@@ -123,7 +123,7 @@ func (r *Run) planRecord(ctx context.Context, services []string, answers []api.A
 // implements reports whether a step does what an answer says.
 func (s *Step) implements(id, choice string) bool {
 	if isAboutExcess(id) {
-		return slices.Contains(s.settles, id)
+		return slices.Contains(s.settles, id) || slices.Contains(s.absorbed, id)
 	}
 	isAboutStep := isAboutEnded(id) || slices.Contains(s.Services, proposal.ServiceOf(id))
 	return isAboutStep && slices.ContainsFunc(s.Change.Docs, func(d Document) bool {

@@ -34,6 +34,12 @@ func (r *Run) planNarrowing(ctx context.Context, list []*excessQuestion) (plan P
 	step := &Step{Action: TryNarrow, State: Planned}
 	c := Change{Shadow: r.Opts.Out == ""}
 	for i, result := range results {
+		remaining := r.afterRevision(result.docs)
+		if len(result.docs) > 0 && len(remaining) == 0 {
+			r.revisionStep().absorb(groups[i])
+			continue
+		}
+
 		for _, w := range groups[i] {
 			r.addNarrowed(&plan, step, w, result)
 		}
@@ -42,13 +48,12 @@ func (r *Run) planNarrowing(ctx context.Context, list []*excessQuestion) (plan P
 		if len(result.docs) > 0 {
 			step.Rules = append(step.Rules, result.written(rules[i])...)
 		}
-		result.docs = r.afterRevision(result.docs)
 		if c.Shadow {
-			if result.docs, err = shadowsFor(result.docs); err != nil {
+			if remaining, err = shadowsFor(remaining); err != nil {
 				return plan, err
 			}
 		}
-		c.Docs = append(c.Docs, result.docs...)
+		c.Docs = append(c.Docs, remaining...)
 	}
 	if len(c.Docs) == 0 {
 		return plan, nil

@@ -51,6 +51,13 @@ func (r *Run) afterRevision(docs []Document) (out []Document) {
 	return out
 }
 
+// absorb records that a revision leaves nothing to narrow for some questions.
+func (s *Step) absorb(questions []*excessQuestion) {
+	for _, w := range questions {
+		s.absorbed = append(s.absorbed, w.ID)
+	}
+}
+
 // differsFrom reports whether the shadows were generated with another choice for one of some answers.
 func (t *narrowShadows) differsFrom(answers proposal.Answers) bool {
 	for _, shadow := range t.shadows {

@@ -175,7 +175,8 @@ type Step struct {
 	admitted  bool                       // it was judged, and nothing holds it back
 	accepted  []api.Consequence          // as risks
 
-	followsRevision bool // it is confirmed with the revision of its services, or after it
+	followsRevision bool     // it is confirmed with the revision of its services, or after it
+	absorbed        []string // the IDs of the questions about excess that a revision implements as a side effect
 }
 
 // Taken reports whether the step has changed the active policies or modes.
