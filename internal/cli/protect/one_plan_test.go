@@ -7,6 +7,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -220,4 +221,18 @@ func TestRevisionThatNarrowsEverythingSettlesTheAnswer(t *testing.T) {
 	s.protect("", "shop/db --yes", "!Narrow it?", finished)
 	s.expect(true, apiCall, nextVisitor)
 	s.expect(false, call{"shop/api", "shop/db", 22})
+}
+
+// If they cannot be one change, the revision and the narrowing have a confirmation each.
+func TestDeclinedRevisionBeginsNoNarrowing(t *testing.T) {
+	const args = "shop/db --answer wide:shop/db=narrow," + published + "=outside"
+	s := newShop(t)
+	s.apply("alert", nativePolicy("db", openDB))
+	s.failsPreview = func(r api.ApplyRequest) bool { return len(r.Edits) > 0 && len(r.Files) > 0 }
+
+	s.protect("n\ny\n", args, "!Try narrower", "Nothing was changed", "--answer wide:shop/db=narrow")
+	s.protect("y\ny\n", args, "Try narrower", "!--answer")
+	s.protect("", "shop/db --yes", "!has changed", finished)
+	s.expect(true, apiCall, nextVisitor)
+	s.expect(false, dbEgress)
 }

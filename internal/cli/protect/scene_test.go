@@ -53,6 +53,8 @@ type scene struct {
 	notRun         string        // a service without such records
 
 	afterApply func() // runs after each change of policies; may be nil
+
+	failsPreview func(api.ApplyRequest) bool // may be nil
 }
 
 // keyboard is the input of a terminal.
@@ -96,6 +98,13 @@ func (b backend) Apply(ctx context.Context, r api.ApplyRequest) (api.ApplyResult
 		b.scene.afterApply()
 	}
 	return result, err
+}
+
+func (b backend) Preview(ctx context.Context, r api.ApplyRequest) (api.Preview, error) {
+	if b.scene.failsPreview != nil && b.scene.failsPreview(r) {
+		return api.Preview{}, api.Errorf(api.Internal, "no preview")
+	}
+	return b.Service.Preview(ctx, r)
 }
 
 func (b backend) Learning(ctx context.Context) (api.Learning, error) { return b.observer.Learning(ctx) }

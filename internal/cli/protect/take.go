@@ -25,6 +25,9 @@ func (r *run) take(ctx context.Context, steps []*rollout.Step) error {
 			return err
 		}
 		steps = rest
+		if r.terminal != nil { // without one, a run that is not confirmed shows its whole plan
+			steps = r.WithoutDependents(b, rest)
+		}
 	}
 	return nil
 }

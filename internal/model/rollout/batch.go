@@ -56,6 +56,15 @@ func (r *Run) NextBatch(ctx context.Context, steps []*Step) (b Batch, rest []*St
 	return b, rest, nil
 }
 
+// WithoutDependents removes the steps that follow a revision, if the user has declined that with a batch.
+func (r *Run) WithoutDependents(b Batch, steps []*Step) []*Step {
+	revision := r.revisionStep()
+	if revision.State != Planned || !slices.Contains(b.Steps, revision) {
+		return steps
+	}
+	return slices.DeleteFunc(steps, func(s *Step) bool { return s.followsRevision })
+}
+
 // isForeign reports whether a step edits a policy of another tool. It will only yield a patch, and must hold back no other.
 func (r *Run) isForeign(ctx context.Context, step *Step) bool {
 	return r.Opts.Out == "" && slices.ContainsFunc(step.Change.Docs, func(d Document) bool { return d.Edit != nil && !r.editable(ctx, d.Key) })
