@@ -52,3 +52,14 @@ func TestRestartPod(t *testing.T) {
 		}
 	}
 }
+
+// A mode of its own would outrank both the limit and the mode enforce of its policy.
+func TestLimitedModeIsNotAdopted(t *testing.T) {
+	for source, adopts := range map[string]bool{api.ModeFromLabel: true, api.ModeFromLimit: false} {
+		m := api.ServiceMode{Service: "shop/db", Mode: alertMode, ModeOrigin: api.ModeOrigin{Source: source}}
+		f := &Facts{Modes: []api.ServiceMode{m}}
+		if got := f.canAdoptMode(m, &Options{}); got != adopts {
+			t.Errorf("%s: got %t", source, got)
+		}
+	}
+}

@@ -62,7 +62,7 @@ func (f *Facts) canAdoptMode(m api.ServiceMode, o *Options) bool {
 // alertsByChance reports whether nobody has begun to try a service that is in mode alert: it has inherited that mode,
 // and has only NetworkPolicies, which its cluster may have ignored so far.
 func (f *Facts) alertsByChance(service string) bool {
-	ownSources := []string{api.ModeFromService, api.ModeFromAnnotation, api.ModeFromPolicy}
+	ownSources := []string{api.ModeFromService, api.ModeFromAnnotation, api.ModeFromPolicy, api.ModeFromLimit}
 	isNative := func(p ActivePolicy) bool { return p.Kind != policy.KindNetworkPolicy }
 	return !slices.Contains(ownSources, f.ModeOf(service).Source) && !slices.ContainsFunc(f.Own(service), isNative)
 }
