@@ -182,3 +182,24 @@ func TestNoAdviceToDenyNameUnderTemporaryBlock(t *testing.T) {
 		t.Errorf("the refusal as JSON: got %s, %v; want its obstacle", out, err)
 	}
 }
+
+func TestPreviewAdvisesOnlyDenialThatWorks(t *testing.T) {
+	const remedy = "deny shop/api ads.example TCP/443"
+	for peer, works := range map[string]bool{"{dnsName: ads.example}": true, "{ipBlock: {cidr: 203.0.113.0/24}}": false} {
+		t.Run(peer, func(t *testing.T) {
+			s, dir := newShop(t), t.TempDir()
+			s.dialByName("ads.example")
+			_, _ = s.execute("", strings.Fields(remedy)) // it is only recorded, because no policy isolates the client
+			s.writeByHand(dir, "api", "podSelector: {matchLabels: {app: api}}, policyTypes: [Egress], egress: [{to: ["+peer+"], ports: [{port: 443}]}]")
+
+			out, err := s.execute("", strings.Fields("policy apply --yes -f "+dir))
+			s.check(err)
+			if !strings.Contains(out, "you have denied") || strings.Contains(out, remedy) != works {
+				t.Errorf("want a warning, with the advice to deny: %t\n%s", works, out)
+			}
+			if _, err := s.execute("", strings.Fields(remedy)); (err == nil) != works {
+				t.Errorf("the denial: got %v", err)
+			}
+		})
+	}
+}

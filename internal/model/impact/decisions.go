@@ -2,13 +2,16 @@ package impact
 
 import (
 	"fmt"
+	"net/netip"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/directory"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/apirow"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/change"
+	"github.com/bulkhead-firewall/bulkhead/internal/rules/permit"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/policy"
+	"github.com/bulkhead-firewall/bulkhead/policy/simulate"
 )
 
 // A change can contradict a user's decision on a call without changing the verdict of any observed call: an allowed call may
@@ -43,8 +46,8 @@ func (c *comparison) brokenPlans() (out []api.Consequence, risks []string) {
 }
 
 // overriddenDenials returns a consequence for each call that a user has denied, and that a rule of the next policies begins
-// to allow.
-func (c *comparison) overriddenDenials() (out []api.Consequence) {
+// to allow, and warnings for those that stay open.
+func (c *comparison) overriddenDenials() (out []api.Consequence, warnings []string) {
 	isLifted := func(was, is policy.SideDecision) bool {
 		return was.Verdict != policy.Allow && is.Verdict == policy.Allow
 	}
@@ -65,7 +68,11 @@ func (c *comparison) overriddenDenials() (out []api.Consequence) {
 
 		row := apirow.Edge(e)
 		add := func(kind string, at policy.SideDecision) {
-			out = append(out, api.Consequence{Kind: kind, Call: &row, Cause: at.Rule})
+			x := api.Consequence{Kind: kind, Call: &row, Cause: at.Rule}
+			out = append(out, x)
+			if kind == api.ConsequenceKeepsOpen && len(warnings) < change.MaxWarnings {
+				warnings = append(warnings, c.keptOpenWarning(x, &seen))
+			}
 		}
 		switch {
 		case isLifted(before.Egress, after.Egress):
@@ -79,16 +86,27 @@ func (c *comparison) overriddenDenials() (out []api.Consequence) {
 			add(api.ConsequenceKeepsOpen, after.Egress)
 		}
 	}
-	return out
+	return out, warnings
 }
 
-// keptOpenWarnings describes the consequences that keep a denied call open.
-func (c *comparison) keptOpenWarnings(list []api.Consequence) (out []string) {
+// keptOpenWarning describes a consequence that keeps a denied call open.
+func (c *comparison) keptOpenWarning(x api.Consequence, seen *simulate.Edge) string {
 	words := directory.WordsOf(c.View)
-	list = OfKind(list, api.ConsequenceKeepsOpen)
-	for _, x := range list[:min(len(list), change.MaxWarnings)] {
-		out = append(out, fmt.Sprintf("you have denied %s, but %s would allow it; to deny it %s: %s",
-			callText(*x.Call, words.End), x.Cause, afterwards, command.Deny(apirow.CallOf(*x.Call).Shown(words.Name))))
+	remedy := "to deny it, narrow that rule"
+	if c.canDeny(seen) {
+		remedy = fmt.Sprintf("to deny it %s: %s", afterwards, command.Deny(apirow.CallOf(*x.Call).Shown(words.Name)))
 	}
-	return out
+	return fmt.Sprintf("you have denied %s, but %s would allow it; %s", callText(*x.Call, words.End), x.Cause, remedy)
+}
+
+// canDeny reports whether the writer can deny the calls of an edge after the change.
+func (c *comparison) canDeny(e *simulate.Edge) bool {
+	server := e.Servers[0]
+	calls := permit.CallsOf(c.View, policy.Connection{Client: e.Clients[0], Server: server, Protocol: e.Protocol, Port: e.Port, Names: e.Names})
+	for i := range calls {
+		if calls[i].Server.Peer.DNSName != "" {
+			calls[i].Addrs = []netip.Addr{server.Addr}
+		}
+	}
+	return permit.New(permit.Options{View: c.View, Set: c.After.Full, Now: c.At}).Deny(calls...) == nil
 }

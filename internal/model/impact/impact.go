@@ -116,13 +116,14 @@ func WithReport(p *change.Plan, ev *Evidence, namespace string) (api.Preview, si
 		out.Enforced = anyService(p, c.namespace, func(s identity.Service) bool { return p.Modes.Of(s) == policy.Enforce })
 	}
 
-	out.Consequences = slices.Concat(ofCalls(&out), lookups, plans, c.overriddenDenials(), OfServices(p, c.namespace))
+	overridden, keptOpen := c.overriddenDenials()
+	out.Consequences = slices.Concat(ofCalls(&out), lookups, plans, overridden, OfServices(p, c.namespace))
 	c.addAbsences(&out)
 	for _, x := range OfKind(out.Consequences, api.ConsequenceEnforces) {
 		out.NewlyEnforced = append(out.NewlyEnforced, x.Service)
 	}
 	out.Warnings, out.Opened = OpeningWarnings(out.Consequences, base.View)
-	out.Warnings = slices.Concat(out.Warnings, p.Result.Warnings, c.keptOpenWarnings(out.Consequences), c.stillPassing(), c.notReady())
+	out.Warnings = slices.Concat(out.Warnings, p.Result.Warnings, keptOpen, c.stillPassing(), c.notReady())
 	return out, c.report
 }
 
