@@ -11,6 +11,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/patch"
 	"github.com/bulkhead-firewall/bulkhead/internal/policytools/folder"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/proposal"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
@@ -129,13 +130,16 @@ func (a *app) withdrawRefused(ctx context.Context, dir string) error {
 		return err
 	}
 
-	for _, c := range p.Calls {
+	for i, c := range p.Calls {
 		call := command.Call{Client: c.Client, Server: c.Server, Protocol: c.Protocol, Port: c.Port}.Shown(a.ShowService)
-		if dir == "" {
+		text := fmt.Sprintf("%s → %s %s", quote.Text(call.Client), quote.Text(call.Server), cli.PortOf(c.Protocol, c.Port))
+		switch {
+		case dir != "":
+			fmt.Fprintf(a.Out, "removing the rules for %s, which you refused\n", text)
+		case i < patch.MaxTriedDenials && a.isUndeniable(ctx, c):
+			a.Warn("an active policy would still allow a call that you refused: %s; the next protect removes its rule", text)
+		default:
 			a.Warn("an active policy would still allow a call that you refused; to remove it: %s", command.Deny(call))
-		} else {
-			fmt.Fprintf(a.Out, "removing the rules for %s → %s %s, which you refused\n",
-				quote.Text(call.Client), quote.Text(call.Server), cli.PortOf(c.Protocol, c.Port))
 		}
 	}
 	if dir == "" {
@@ -144,6 +148,11 @@ func (a *app) withdrawRefused(ctx context.Context, dir string) error {
 	paths, err := folder.Write(dir, p.Edits)
 	folder.PrintWritten(a.Out, paths)
 	return err
+}
+
+func (a *app) isUndeniable(ctx context.Context, c api.Connection) bool {
+	_, refused := patch.TryDenial(ctx, a.Patch, patch.About(c))
+	return refused
 }
 
 // outputGenerated prints or writes generated policies, and their tests if the options ask for them.

@@ -203,3 +203,26 @@ func TestPreviewAdvisesOnlyDenialThatWorks(t *testing.T) {
 		})
 	}
 }
+
+func TestGenerateAdvisesOnlyDenialThatWorks(t *testing.T) {
+	for server, works := range map[string]bool{"shop/db": true, "ads.example": false} {
+		t.Run(server, func(t *testing.T) {
+			s, remedy := newShop(t, call{"shop/api", "shop/db", 443}), "deny shop/api "+server+" TCP/443"
+			s.dialByName("ads.example")
+			s.apply("enforce", nativePolicy("all", defaultDeny))
+			s.command("allow shop/api " + server + " 443")
+			s.apply("enforce", nativePolicy("all", defaultDeny+", ingress: [{}], egress: [{}]"))
+			s.refuseByAPI(call{"shop/api", server, 443})
+
+			out, err := s.execute("", strings.Fields("policy generate -n shop"))
+			s.check(err)
+			if !strings.Contains(out, "that you refused") || strings.Contains(out, remedy) != works {
+				t.Errorf("want a warning, with the advice to deny: %t\n%s", works, out)
+			}
+			if _, err := s.execute("", strings.Fields(remedy+" --dry-run")); (err == nil) != works {
+				t.Errorf("the denial: got %v", err)
+			}
+			s.protect("", "--yes", server+" TCP/443: refused")
+		})
+	}
+}
