@@ -31,8 +31,8 @@ func Keeps(view *identity.View, base, changed, merged *policy.Set) bool {
 }
 
 // Commands returns the "allow" and "deny" commands that make the lasting difference between two sets. It returns nil if
-// that takes many, or if a part of the difference is not a call that they can name.
-func Commands(view *identity.View, before, after *policy.Set) (out []string) {
+// that takes many, if a part of the difference is not a call that they can name, or if a denial would be refused.
+func Commands(view *identity.View, before, after *policy.Set, canDeny func(command.Call) bool) (out []string) {
 	u := effect.NewUniverse(view, before, after)
 	for c := range u.Changes(effect.Permanent(before), effect.Permanent(after)) {
 		if c.Subject.Kind == effect.Labelled || c.Peer.Kind == effect.Labelled {
@@ -54,6 +54,9 @@ func Commands(view *identity.View, before, after *policy.Set) (out []string) {
 			call.Protocol, call.Port, call.EndPort = span.Low.Protocol().String(), max(span.Low.Port(), 1), span.High.Port()
 			next := command.Allow(call)
 			if i < len(c.Lost) {
+				if !canDeny(call) {
+					return nil
+				}
 				next = command.Deny(call)
 			}
 			if !slices.Contains(out, next.String()) {

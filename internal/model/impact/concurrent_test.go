@@ -6,6 +6,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/modeltest"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -29,13 +30,14 @@ func webAndDB() *identity.View {
 const port80, port81 = "ports: [{port: 80}]", "ports: [{port: 81}]"
 
 func TestCommandsRepeatADifference(t *testing.T) {
+	always := func(command.Call) bool { return true }
 	for _, c := range []struct{ after, want string }{
 		{port80, ""},
 		{port81, "bulkhead deny shop/web shop/db TCP/80; bulkhead allow shop/web shop/db TCP/81"},
 		{"ports: [{port: 80, endPort: 90}]", "bulkhead allow shop/web shop/db TCP/81-90"},
 		{"ports: []", ""}, // no call names every protocol
 	} {
-		if got := strings.Join(Commands(webAndDB(), admitting(t, port80), admitting(t, c.after)), "; "); got != c.want {
+		if got := strings.Join(Commands(webAndDB(), admitting(t, port80), admitting(t, c.after), always), "; "); got != c.want {
 			t.Errorf("%s: got %q, want %q", c.after, got, c.want)
 		}
 	}

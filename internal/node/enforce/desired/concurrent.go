@@ -9,8 +9,10 @@ import (
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/alert"
+	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/gossip"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/impact"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/patch"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/policyhistory"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/store"
@@ -268,12 +270,23 @@ func (st *State) alertLost(w lostWrite, cause, advice string) {
 	})
 }
 
+// canDeny reports whether "deny" would work for a call under the active policies.
+func (st *State) canDeny(c command.Call) bool {
+	call := api.Call{Connection: api.Connection{Client: c.Client, Server: c.Server, Protocol: c.Protocol, Port: c.Port}}
+	if c.EndPort > c.Port {
+		call.EndPort = c.EndPort
+	}
+	source := patch.Source{State: st.Snapshot().At(st.index.View()), Now: st.now()}
+	b, err := patch.New(source, &api.PatchRequest{Deny: true, Calls: []api.Call{call}})
+	return err == nil && len(b.Patch.Obstacles) == 0
+}
+
 // remedy returns the commands that repeat a lost write. If it is a shadow or more than a few calls, they restore its
 // text instead.
 func (st *State) remedy(w lostWrite) string {
 	if versions, err := st.versionsOf(w); err == nil && !w.ref.Shadow {
 		if sets, err := st.setsWith(w.ref, versions[len(versions)-1], versions[0]); err == nil {
-			if commands := impact.Commands(st.index.View(), sets[0], sets[1]); len(commands) > 0 {
+			if commands := impact.Commands(st.index.View(), sets[0], sets[1], st.canDeny); len(commands) > 0 {
 				return "to repeat it: " + strings.Join(commands, " && ")
 			}
 		}

@@ -171,6 +171,27 @@ func TestConcurrentEdits(t *testing.T) {
 	}
 }
 
+// No Deny rule can except a name from the pattern of the winner.
+func TestLostDenialOfANameIsNotRepeated(t *testing.T) {
+	calling := func(peers string) api.ApplyRequest {
+		return api.ApplyRequest{Files: []api.File{{Name: "web.yaml", Data: `apiVersion: bulkhead.dev/v1alpha1
+kind: Policy
+metadata: {name: web, namespace: shop}
+spec:
+  podSelector: {matchLabels: {app: web}}
+  policyTypes: [Egress]
+  egress: [{to: [{dnsName: pay.test}` + peers + `], ports: [{port: 443}]}]
+`}}}
+	}
+	h := newHosts(t, 2)
+	h.apply(0, calling(", {dnsName: ads.shop.example}"))
+	h.heal()
+	h.apply(0, calling(""))
+	h.apply(1, calling(", {dnsName: '*.shop.example'}"))
+	h.heal()
+	h.expect(nil, "bulkhead undo 4")
+}
+
 func TestConcurrentEditsInAnyOrderOfArrival(t *testing.T) {
 	for name, arrive := range map[string]func(*hosts){
 		"the lineage is late": func(h *hosts) { h.run(1, "allow 90"); h.send(1, 0, desired.ClassPolicy) },
