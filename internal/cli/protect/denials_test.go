@@ -226,3 +226,25 @@ func TestGenerateAdvisesOnlyDenialThatWorks(t *testing.T) {
 		})
 	}
 }
+
+func TestAlertAdvisesNoDenialThatARuleOutranks(t *testing.T) {
+	const adminAllow = `{apiVersion: policy.networking.k8s.io/v1alpha2, kind: ClusterNetworkPolicy, metadata: {name: open}, spec: {
+  tier: Admin, priority: 1, subject: {namespaces: {}}, egress: [{action: Accept, to: [{networks: [203.0.113.0/24]}]}]}}`
+	s := newPublicShop(t, "nobody")
+	s.dial(call{"shop/api", "203.0.113.66", 4444})
+	s.awaitAlerts()
+	list := s.Alerts.List.List()
+	id := list[len(list)-1].ID
+
+	for _, works := range []bool{true, false} {
+		out, err := s.execute("", []string{"alerts", "show", id})
+		s.check(err)
+		if strings.Contains(out, "bulkhead deny") != works {
+			t.Errorf("want the advice to deny: %t\n%s", works, out)
+		}
+		if _, err := s.execute("", []string{"deny", id, "203.0.113.66:TCP/4444", "--dry-run"}); (err == nil) != works {
+			t.Errorf("the denial: got %v", err)
+		}
+		s.apply("", adminAllow)
+	}
+}
