@@ -182,3 +182,69 @@ func TestNoAdviceToDenyNameUnderTemporaryBlock(t *testing.T) {
 		t.Errorf("the refusal as JSON: got %s, %v; want its obstacle", out, err)
 	}
 }
+
+func TestPreviewAdvisesOnlyDenialThatWorks(t *testing.T) {
+	const remedy = "deny shop/api ads.example TCP/443"
+	for peer, works := range map[string]bool{"{dnsName: ads.example}": true, "{ipBlock: {cidr: 203.0.113.0/24}}": false} {
+		t.Run(peer, func(t *testing.T) {
+			s, dir := newShop(t), t.TempDir()
+			s.dialByName("ads.example")
+			_, _ = s.execute("", strings.Fields(remedy)) // it is only recorded, because no policy isolates the client
+			s.writeByHand(dir, "api", "podSelector: {matchLabels: {app: api}}, policyTypes: [Egress], egress: [{to: ["+peer+"], ports: [{port: 443}]}]")
+
+			out, err := s.execute("", strings.Fields("policy apply --yes -f "+dir))
+			s.check(err)
+			if !strings.Contains(out, "you have denied") || strings.Contains(out, remedy) != works {
+				t.Errorf("want a warning, with the advice to deny: %t\n%s", works, out)
+			}
+			if _, err := s.execute("", strings.Fields(remedy)); (err == nil) != works {
+				t.Errorf("the denial: got %v", err)
+			}
+		})
+	}
+}
+
+func TestGenerateAdvisesOnlyDenialThatWorks(t *testing.T) {
+	for server, works := range map[string]bool{"shop/db": true, "ads.example": false} {
+		t.Run(server, func(t *testing.T) {
+			s, remedy := newShop(t, call{"shop/api", "shop/db", 443}), "deny shop/api "+server+" TCP/443"
+			s.dialByName("ads.example")
+			s.apply("enforce", nativePolicy("all", defaultDeny))
+			s.command("allow shop/api " + server + " 443")
+			s.apply("enforce", nativePolicy("all", defaultDeny+", ingress: [{}], egress: [{}]"))
+			s.refuseByAPI(call{"shop/api", server, 443})
+
+			out, err := s.execute("", strings.Fields("policy generate -n shop"))
+			s.check(err)
+			if !strings.Contains(out, "that you refused") || strings.Contains(out, remedy) != works {
+				t.Errorf("want a warning, with the advice to deny: %t\n%s", works, out)
+			}
+			if _, err := s.execute("", strings.Fields(remedy+" --dry-run")); (err == nil) != works {
+				t.Errorf("the denial: got %v", err)
+			}
+			s.protect("", "--yes", server+" TCP/443: refused")
+		})
+	}
+}
+
+func TestAlertAdvisesNoDenialThatARuleOutranks(t *testing.T) {
+	const adminAllow = `{apiVersion: policy.networking.k8s.io/v1alpha2, kind: ClusterNetworkPolicy, metadata: {name: open}, spec: {
+  tier: Admin, priority: 1, subject: {namespaces: {}}, egress: [{action: Accept, to: [{networks: [203.0.113.0/24]}]}]}}`
+	s := newPublicShop(t, "nobody")
+	s.dial(call{"shop/api", "203.0.113.66", 4444})
+	s.awaitAlerts()
+	list := s.Alerts.List.List()
+	id := list[len(list)-1].ID
+
+	for _, works := range []bool{true, false} {
+		out, err := s.execute("", []string{"alerts", "show", id})
+		s.check(err)
+		if strings.Contains(out, "bulkhead deny") != works {
+			t.Errorf("want the advice to deny: %t\n%s", works, out)
+		}
+		if _, err := s.execute("", []string{"deny", id, "203.0.113.66:TCP/4444", "--dry-run"}); (err == nil) != works {
+			t.Errorf("the denial: got %v", err)
+		}
+		s.apply("", adminAllow)
+	}
+}
