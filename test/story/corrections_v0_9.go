@@ -9,7 +9,8 @@ import (
 var correctionsOfV09 = []*correction{
 	{
 		since: "v0.9.0", commands: "`protect`",
-		result: "If the answer `narrow` or `remove` leads to an answer that revises a policy, the same run begins the narrowing. The next run needs no flag.",
+		result: "If the answer `narrow` or `remove` leads to an answer that revises a policy, the same run begins the narrowing, " +
+			"unless it also writes the first policy of another service that the answer concerns.",
 		leaves: otherVerdicts,
 		explains: func(d difference) bool {
 			isRevised := func(service string) bool { return slices.Contains(d.current.servicesOf("revise"), service) }
@@ -19,7 +20,7 @@ var correctionsOfV09 = []*correction{
 	},
 	{
 		since: "v0.9.0", commands: "`alerts`",
-		result: "`alerts` and `alerts show` no longer advise a `deny` that would exit with 3. Such an alert has `details.undeniable`.",
+		result: "`alerts show`, and `alerts` for calls to DNS names, no longer advise a `deny` that would exit with 3. Such an alert has `details.undeniable`.",
 		explains: func(d difference) bool {
 			want, _ := d.texts()
 			lacksDeny := strings.HasSuffix(d.subject, ".details.commands[]") && d.got == nil && strings.Contains(want, "bulkhead deny ")
@@ -233,7 +234,8 @@ var correctionsOfV09 = []*correction{
 	},
 	{
 		since: "v0.9.0", commands: "`protect`",
-		result: "The run that first tries a service's policy does not enforce it. Run `protect` again.",
+		result: "The run that first tries a service's policy does not enforce it. Run `protect` again. " +
+			"That includes a service with NetworkPolicies that only inherits the mode `alert`, which then becomes its own mode.",
 		leaves: otherVerdicts,
 		explains: func(d difference) bool {
 			tries := d.in("protect") && len(d.current.servicesOf("alert", "shadow", "try-narrow")) > 0

@@ -114,9 +114,7 @@ func (f *Facts) stage(m api.ServiceMode, o *Options) (Stage, Action) {
 		}
 	case hasOwn && (m.Mode == alertMode || m.Response != nil):
 		stage = Alert
-		if !f.canAdoptMode(m, o) {
-			next = Enforce
-		}
+		next = f.nextInAlert(m, o)
 	}
 	// An enforced job that has ended gets its accepted connections at once: while they are denied, it cannot finish a run.
 	ended := enforces && m.Workloads == 0

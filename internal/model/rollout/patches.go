@@ -129,9 +129,9 @@ func (r *Run) additions(ctx context.Context, plan *Plan, s *Service) ([]Document
 	}
 	s.Next = ""
 	if s.Stage == Alert {
-		s.Next = Enforce
+		s.Next = r.Facts.nextInAlert(r.Facts.ModeOf(s.Name), r.Opts)
 		asRunning := api.ServiceMode{Service: s.Name, Workloads: 1}
-		for _, b := range r.Facts.Blockers(asRunning, Enforce, r.Opts) {
+		for _, b := range r.Facts.Blockers(asRunning, s.Next, r.Opts) {
 			s.Block(r.Opts.accepted(), b)
 		}
 	}

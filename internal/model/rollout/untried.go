@@ -53,6 +53,14 @@ func (r *Run) servicesToNarrow(ctx context.Context) ([]string, error) {
 	return plan.Steps[0].Services, err
 }
 
+// nextInAlert returns the next action for a service whose policies are in mode alert.
+func (f *Facts) nextInAlert(m api.ServiceMode, o *Options) Action {
+	if f.canAdoptMode(m, o) {
+		return Try
+	}
+	return Enforce
+}
+
 // canAdoptMode reports whether a run begins to try a service that is in mode alert by chance, by making that mode the service's
 // own. That tells the next run from the first. Neither a team nor a file can set such a mode.
 func (f *Facts) canAdoptMode(m api.ServiceMode, o *Options) bool {
