@@ -253,6 +253,18 @@ var correctionsOfV09 = []*correction{
 	},
 	{
 		since: "v0.9.0", commands: "`protect`",
+		result: "The `risks` of a narrowing no longer have a general warning about other policy engines. The question names the calls that they would block.",
+		explains: func(d difference) bool {
+			lost := decodeAs[[]string](d.want)
+			if d.subject == ".steps[].risks[]" {
+				lost = []string{decodeAs[string](d.want)}
+			}
+			isWarning := len(lost) == 1 && strings.HasPrefix(lost[0], "if your network plugin also enforces NetworkPolicies")
+			return d.in("protect") && strings.HasPrefix(d.subject, ".steps[].risks") && d.got == nil && isWarning
+		},
+	},
+	{
+		since: "v0.9.0", commands: "`protect`",
 		result: "In Kubernetes, narrowing a NetworkPolicy also writes the learned calls into [NetworkPolicies](../reference/previews.md#without-bulkhead), such as `SERVICE-calls`.",
 		leaves: otherPolicies,
 		explains: func(d difference) bool {
