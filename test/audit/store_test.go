@@ -278,14 +278,23 @@ func TestClickHouseAtScale(t *testing.T) {
 	}
 }
 
-// TestClickHouseMigration starts from the view of the previous release, and inserts a row at every step.
+// TestClickHouseMigration starts from the tables of earlier releases, and inserts a row at every step.
 func TestClickHouseMigration(t *testing.T) {
+	t.Run("view", func(t *testing.T) {
+		migrateFrom(t, func(c *clickHouse) {
+			c.answers("CREATE TABLE bulkhead_input (line String) ENGINE = Null", "")
+			c.answers("CREATE MATERIALIZED VIEW bulkhead ENGINE = ReplacingMergeTree ORDER BY id "+
+				"AS SELECT line, visitParamExtractString(line, 'id') AS id FROM bulkhead_input", "")
+		})
+	})
+	t.Run("table", func(t *testing.T) { migrateFrom(t, (*clickHouse).createTables) })
+}
+
+func migrateFrom(t *testing.T, createOldTables func(*clickHouse)) {
 	c := &clickHouse{nodes: newNodes(t, 1, map[string]any{}), dir: t.TempDir()}
 	c.start()
 	defer c.kill()
-	c.answers("CREATE TABLE bulkhead_input (line String) ENGINE = Null", "")
-	c.answers("CREATE MATERIALIZED VIEW bulkhead ENGINE = ReplacingMergeTree ORDER BY id "+
-		"AS SELECT line, visitParamExtractString(line, 'id') AS id FROM bulkhead_input", "")
+	createOldTables(c)
 	rows := 0
 	insert := func() {
 		rows++
