@@ -27,10 +27,11 @@ func init() {
 }
 
 // overlayScript enters an overlay whose image has the program /server. It runs $2, starts the server, runs $3, and prints
-// the server's ID. The pauses separate the times of files, which are coarse.
+// the server's ID. The pauses separate the times of files, which are coarse. $shared is a copy of the program on the host.
 const overlayScript = `cd "$0"
 mkdir -p image/jail image/old image/usr upper work root
 cp "$1" image/server
+export shared="/old$0/shared"
 ln -s usr/bin usr/lib usr/lib64 image
 sleep 0.05
 mkdir upper/container
@@ -51,10 +52,15 @@ func TestServerInChroot(t *testing.T) {
 		{"unchanged", ":", ":", ""},
 		{"with another owner", "chown 1:1 /server", ":", ""},
 		{"upgraded while it runs", ":", "echo >/new; mv /new /server", ""},
+		{"upgraded on the host", "mount -n --bind $shared /server", "echo >$shared.new; mv $shared.new $shared", ""},
 		{"dropped", "cp /server /new; mv /new /server", ":", program.Written},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			cmd := exec.Command("sh", "-ec", overlayScript, t.TempDir(), self, c.before, c.after)
+			dir := t.TempDir()
+			if err := exec.Command("cp", self, dir+"/shared").Run(); err != nil { // before the container's first process
+				t.Fatal(err)
+			}
+			cmd := exec.Command("sh", "-ec", overlayScript, dir, self, c.before, c.after)
 			cmd.Env = []string{"PATH=/usr/sbin:/usr/bin"}
 			cmd.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNS, Setpgid: true}
 			cmd.Stderr = os.Stderr
