@@ -197,6 +197,8 @@ func compareStrings(path, want, got string) []changedValue {
 		isSame = alertID.MatchString(got)
 	case isText(path, want):
 		isSame = got != ""
+	case want == "" && isText(path, got): // like a field that was added
+		isSame = true
 	default:
 		isSame = withoutVaryingParts(want) == withoutVaryingParts(got)
 	}

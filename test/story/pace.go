@@ -45,8 +45,6 @@ func (p *pace) due(step string) time.Time {
 	return p.alertsDue
 }
 
-func (p *pace) await(step string) { time.Sleep(time.Until(p.due(step))) }
-
 // choosesAlert reports whether a step runs a command for one of the listed alerts.
 func choosesAlert(step string) bool {
 	return strings.HasPrefix(step, "show-alert ") || strings.HasPrefix(step, "decide-alert ")

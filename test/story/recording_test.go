@@ -181,3 +181,5 @@ func (r *recording) onNewHost() story {
 	s.steps = append(s.steps, namesOf(jobs, func(x *service) string { return "restart " + x.id })...)
 	return s
 }
+
+func (p *pace) await(step string) { time.Sleep(time.Until(p.due(step))) }
