@@ -54,6 +54,9 @@ func (b *Cluster) planUndo(ctx context.Context, r api.ApplyRequest) (*plan, erro
 					command.ChangeName(t.Number), describe(name))
 			}
 			p.puts = append(p.puts, generated(o))
+			if tool := managedBy(edit{before: o, after: o}); live == nil && tool != "" {
+				p.warnings = append(p.warnings, fmt.Sprintf("%s was applied by %s; if its source no longer has it, restore it there too", describe(name), tool))
+			}
 		}
 		p.undo.edits = append(p.undo.edits, api.PolicyText{PolicyName: name, Before: current, After: text})
 	}

@@ -75,6 +75,21 @@ func TestUndoOfAnotherTool(t *testing.T) {
 	c.awaitPolicies("db enforce kubernetes api")
 }
 
+func TestUndoOfPruningWarnsOfTheSource(t *testing.T) {
+	for metadata, warns := range map[string]bool{"": false, ", labels: {kustomize.toolkit.fluxcd.io/name: store}": true} {
+		c := newCluster(t, dbPolicy("db", "api", metadata))
+		c.awaitPolicies("db enforce kubernetes api")
+		c.server.Delete(t, dbPolicy("db", "api", metadata))
+		c.awaitPolicies()
+
+		result := c.apply(undoing(c.node.Kubernetes.ObjectHistory(t.Context()).Changes[0].Number))
+		c.awaitPolicies("db enforce kubernetes api")
+		if got := strings.Contains(strings.Join(result.Warnings, "\n"), `was applied by Flux ("store")`); got != warns {
+			t.Errorf("metadata %q: got the warnings %q", metadata, result.Warnings)
+		}
+	}
+}
+
 func TestUndoRestoresModeByCommand(t *testing.T) {
 	c := newCluster(t)
 	db := []string{"shop/db"}

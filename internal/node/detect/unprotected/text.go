@@ -52,7 +52,8 @@ func (w *Watcher) alertOf(ctx context.Context, s *state.State, e episode, group 
 			return slices.ContainsFunc(list, func(x advice.Advice) bool { return x.Purpose == p })
 		}
 		if has(advice.Relabel) {
-			label = "restore the labels in their source, or with this command, which replaces the pods if it patches a template: "
+			label = "restore the labels in their source, which Argo CD or Flux would apply again; " +
+				"this command restores them now, and replaces the pods if it patches a template: "
 		}
 		if has(advice.Protect) {
 			label = "restore the missing policies from their source, or write new ones: "
@@ -60,7 +61,11 @@ func (w *Watcher) alertOf(ctx context.Context, s *state.State, e episode, group 
 				label = "restore the labels or the selectors in their source; to keep the new labels, write policies for them: "
 			}
 		}
-		a.Advice = label + suggest(&a, list) + "; to accept the new state, acknowledge this alert"
+		a.Advice = label + suggest(&a, list)
+		if has(advice.Undo) && slices.ContainsFunc(group, finding.followsEditOfPolicy) {
+			a.Advice += "; if the policy is applied from Git, add --out with its folder, and commit the files"
+		}
+		a.Advice += "; to accept the new state, acknowledge this alert"
 	}
 	return a
 }

@@ -144,6 +144,13 @@ func (e edits) overlaps(other edits) bool {
 		slices.ContainsFunc(e.modes, func(x api.ModeEdit) bool { return slices.Contains(other.modes, x) })
 }
 
+// followsEditOfPolicy reports whether a policy behind a finding was changed instead of deleted. Undo refuses to change it back if
+// a controller manages it.
+func (f finding) followsEditOfPolicy() bool {
+	isEdit := func(e api.PolicyEdit) bool { return !e.Removed && e.Before != "" }
+	return slices.ContainsFunc(f.causes, func(c cause) bool { return slices.ContainsFunc(c.policies, isEdit) })
+}
+
 func (f finding) isCausedBy(e edits) bool {
 	return slices.ContainsFunc(f.causes, func(c cause) bool { return c.overlaps(e) })
 }

@@ -456,6 +456,23 @@ func TestRuleThatAllowsEverything(t *testing.T) {
 	r.expect()
 }
 
+// Undo refuses to edit a policy that a controller manages, but creates one that it has deleted.
+func TestEditedPolicyIsRestoredInGit(t *testing.T) {
+	r := newRig(t, inKubernetes)
+	r.run("shop/db")
+	r.object("shop/db", "podSelector: {matchLabels: {app: db}}, policyTypes: [Ingress]")
+	r.label("shop", enforce)
+	r.expect()
+
+	r.object("shop/db", "podSelector: {matchLabels: {app: other}}, policyTypes: [Ingress]")
+	r.expect("bulkhead undo 2; if the policy is applied from Git, add --out")
+	r.object("shop/db", "podSelector: {matchLabels: {app: db}}, policyTypes: [Ingress]")
+	r.expect()
+
+	r.object("shop/db", "")
+	r.expect("bulkhead undo 4; to accept")
+}
+
 func TestPluginDeclaresLoss(t *testing.T) {
 	for _, tt := range []struct {
 		name string

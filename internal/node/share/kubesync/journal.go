@@ -3,7 +3,8 @@ package kubesync
 import (
 	"context"
 
-	"github.com/bulkhead-firewall/bulkhead/api"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+
 	"github.com/bulkhead-firewall/bulkhead/internal/model/policyhistory"
 )
 
@@ -13,7 +14,7 @@ func (k *API) Journal(ctx context.Context, namespace string) ([]policyhistory.En
 		BinaryData map[string][]byte `json:"binaryData"`
 	}
 	switch err := k.Client().Get(ctx, "/api/v1/namespaces/"+namespace+"/configmaps/"+policyhistory.JournalName, &journal); {
-	case api.HasCode(err, api.NotFound):
+	case apierrors.IsNotFound(err): // no command has written to this namespace
 		return nil, nil
 	case err != nil:
 		return nil, err
