@@ -23,7 +23,7 @@ func (g *generator) losses(d dice) []string {
 	var steps []string
 	for range d.IntN(3) {
 		g.met("lose")
-		steps = append(steps, "lose "+projects[0]+" "+d.pick("label", "annotation", "annotation", "policy", "policy", "namespace"))
+		steps = append(steps, "lose "+projects[0]+" "+d.pick("label", "annotation", "annotation", "policy", "policy", "namespace", "pod-label"))
 	}
 	return steps
 }
@@ -56,6 +56,7 @@ func (p *player) lose(args []string) {
 
 	// Edits within half a second count as one change, and the undo of this one must not include the previous command.
 	time.Sleep(time.Second - time.Since(p.lastTurn))
+	p.flight.close() // the other tool deletes policies in no safe order, which may end the open connections
 
 	var opened []call
 	var alerts []lossAlert
