@@ -3,6 +3,7 @@ package alert
 import (
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
@@ -56,6 +57,7 @@ type sharedState struct {
 	evidenceGrowth int
 	frames         int
 	clients        int // outside clients of all edges
+	affected       string
 }
 
 func sharedStateOf(r *entry) sharedState {
@@ -74,6 +76,7 @@ func sharedStateOf(r *entry) sharedState {
 		with:           r.With,
 		evidenceGrowth: r.evidenceGrowth,
 		frames:         len(d.Frames),
+		affected:       strings.Join(d.Affected, " "),
 	}
 	for _, response := range d.Responses {
 		s.responded = response.Time

@@ -241,6 +241,7 @@ func (r *entry) add(a Alert, from policy.Direction) {
 	case a.Kind == Unprotected: // a state, whose latest description replaces the earlier ones
 		total.Count = 1
 		total.Reason, total.Advice, d.Advice = a.Reason, a.Advice, a.Details.Advice
+		d.Affected = a.Details.Affected
 	default:
 		total.Count += a.Count
 		// These fields describe the latest event.

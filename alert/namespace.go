@@ -31,7 +31,8 @@ func (a *Alert) SeenFrom(namespace string) (Alert, bool) {
 		Details:   &Details{Edges: edges, Acked: details.Acked, Muted: details.Muted},
 	}
 	out.Details.FirstLetThrough, out.Details.LastLetThrough = details.FirstLetThrough, details.LastLetThrough
-	if slices.ContainsFunc(details.Affected, ns.isForeign) {
+	beganElsewhere := len(details.Affected) > 0 && ns.isForeign(a.Client.Service) // that service may be protected again
+	if beganElsewhere || slices.ContainsFunc(details.Affected, ns.isForeign) {
 		return ns.ownPartOfLoss(out, details.Affected)
 	}
 	if ns.owns(a.Client.Service) {

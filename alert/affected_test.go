@@ -1,0 +1,46 @@
+package alert
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// lossOf returns the current state of a loss of protection that began with ops/api.
+func lossOf(now time.Time, services ...string) Alert {
+	a := Alert{
+		Kind: Unprotected, Severity: High, Verdict: policy.Allow, Time: now, First: now, Last: now, Count: 1,
+		Client: Party{Service: "ops/api"}, Reason: strings.Join(services, ", ") + " lost mode enforce", Details: &Details{Episode: "loss"},
+	}
+	a.Details.AddAffected(services...)
+	return a
+}
+
+// Any node may write the ServiceGraphs, so each must know which teams are affected now.
+func TestTeamsFollowALoss(t *testing.T) {
+	f := newFleet(t, "a", "b")
+	for _, step := range []struct {
+		lost []string
+		want string
+	}{
+		{[]string{"ops/api"}, "ops/api"},
+		{[]string{"ops/api", "shop/db"}, "ops/api shop/db"},
+		{[]string{"shop/db"}, "shop/db"},
+	} {
+		f.nodes[0].Add(lossOf(f.clock.now, step.lost...), 0)
+		f.pass(15 * time.Second)
+		for _, n := range f.nodes {
+			var seen []string
+			for _, namespace := range []string{"ops", "shop"} {
+				if a, visible := n.List()[0].SeenFrom(namespace); visible {
+					seen = append(seen, a.Client.Service)
+				}
+			}
+			if got := strings.Join(seen, " "); got != step.want {
+				t.Errorf("loss of %v: the teams see %q on node %s, want %q", step.lost, got, n.Node, step.want)
+			}
+		}
+	}
+}
