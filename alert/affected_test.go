@@ -1,6 +1,8 @@
 package alert
 
 import (
+	"encoding/json"
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -42,5 +44,24 @@ func TestTeamsFollowALoss(t *testing.T) {
 				t.Errorf("loss of %v: the teams see %q on node %s, want %q", step.lost, got, n.Node, step.want)
 			}
 		}
+	}
+}
+
+func TestAffectedIsLimited(t *testing.T) {
+	var services []string
+	for i := range 2 * maxAffected {
+		services = append(services, fmt.Sprintf("%063d/%063d", i, i))
+	}
+	a := lossOf(morning, services...)
+	if text, _ := json.Marshal(a.Details.Affected); len(text) > 5<<10 {
+		t.Errorf("the longest names take %d bytes of a shared alert", len(text))
+	}
+	if s := (Shared{Record: Record{Alert: a}}); !s.valid() {
+		t.Error("other nodes refuse the alert")
+	}
+
+	a.Details.Affected = services
+	if s := (Shared{Record: Record{Alert: a}}); s.valid() {
+		t.Errorf("another node may send %d services", len(services))
 	}
 }

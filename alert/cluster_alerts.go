@@ -211,7 +211,7 @@ func (s *Shared) valid() bool {
 	if s.Times == 0 && !s.Sent.IsZero() {
 		return false
 	}
-	return len(d.Edges) <= maxEdges && len(d.Frames) <= maxFrames && len(d.Advice) <= maxOwnAdvice
+	return len(d.Edges) <= maxEdges && len(d.Frames) <= maxFrames && len(d.Advice) <= maxOwnAdvice && len(d.Affected) <= maxAffected
 }
 
 // newRemoteAlert sanitizes an alert of another node, and restores the counts by reporting end.

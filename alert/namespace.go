@@ -68,15 +68,19 @@ func (a *Alert) SeenFrom(namespace string) (Alert, bool) {
 	return out, true
 }
 
-// maxAffected limits [Details.Affected], so that the alert can still be shared with other nodes.
-const maxAffected = 100
+// maxAffected and maxAffectedBytes limit [Details.Affected], so that the alert can still be shared with other nodes.
+const (
+	maxAffected      = 100
+	maxAffectedBytes = 4 << 10
+)
 
 // AddAffected adds the services whose namespaces the field Affected lacks.
 func (d *Details) AddAffected(services ...string) {
 	for _, service := range services {
 		namespace, _, _ := strings.Cut(service, "/")
 		isListed := slices.ContainsFunc(d.Affected, audience(namespace).owns)
-		if !isListed && len(d.Affected) < maxAffected {
+		fits := len(d.Affected) < maxAffected && len(strings.Join(d.Affected, ""))+len(service) <= maxAffectedBytes
+		if !isListed && fits {
 			d.Affected = append(slices.Clip(d.Affected), service)
 		}
 	}
