@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/bulkhead-firewall/bulkhead/internal/text/advice"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -44,6 +45,16 @@ func TestTeamsFollowALoss(t *testing.T) {
 				t.Errorf("loss of %v: the teams see %q on node %s, want %q", step.lost, got, n.Node, step.want)
 			}
 		}
+	}
+}
+
+func TestLossWithManyCommandsIsShared(t *testing.T) {
+	a := lossOf(morning, "shop/db")
+	for range 20 {
+		a.Details.Advice = append(a.Details.Advice, advice.Advice{Command: "bulkhead undo 2", Purpose: advice.Undo})
+	}
+	if s := (Shared{Record: Record{Alert: a}}); !s.valid() {
+		t.Error("other nodes refuse the alert")
 	}
 }
 

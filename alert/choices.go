@@ -13,8 +13,8 @@ import (
 // This file fills [Details.Advice]. An alert is stored with the commands that its first event suggested. Those that decide
 // it are added for each delivery, because its ID and its connections change.
 
-// maxOwnAdvice limits the commands of an alert that another node has shared.
-const maxOwnAdvice = 4
+// maxOwnAdvice limits the commands of an alert that another node has shared. A loss of protection can need that many.
+const maxOwnAdvice = 20
 
 // Suggest adds a command to [Details.Advice], and returns it for the sentence in [Alert.Advice].
 func (a *Alert) Suggest(c command.Command, purpose advice.Purpose, services ...string) string {
