@@ -37,8 +37,8 @@ var correctionsOfV09 = []*correction{
 	},
 	{
 		since: "v0.9.0", commands: "`alerts`",
-		result: "A closed port no longer counts as a call that used to work because mode `alert` let an attempt pass. " +
-			"A scan of the same ports on several replicas therefore raises its alert.",
+		result: "In mode `alert`, a scan of the same closed ports on several replicas raises its alert. " +
+			"The attempts at the first replica no longer count as calls that have worked.",
 	},
 	{
 		since: "v0.9.0", commands: "`quarantine --lift`",

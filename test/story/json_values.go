@@ -197,7 +197,7 @@ func compareStrings(path, want, got string) []changedValue {
 		isSame = alertID.MatchString(got)
 	case isText(path, want):
 		isSame = got != ""
-	case want == "" && isText(path, got): // like a field that was added
+	case want == "" && strings.HasSuffix(path, ".edges[].reason"): // only the node that saw a call has its reason
 		isSame = true
 	default:
 		isSame = withoutVaryingParts(want) == withoutVaryingParts(got)

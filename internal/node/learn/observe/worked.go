@@ -20,7 +20,7 @@ func (ob *Observer) worked(c *alert.Case) time.Time {
 	} else if c.Expired != "" {
 		key.Server = flow.End{Kind: identity.World, Name: c.Expired}
 	}
-	first, refused := ob.workedElsewhere.first(ob.hooks.Cluster, key)
+	first, refused := ob.workedElsewhere.first(ob.hooks.Cluster, key, c.Record.Verdict)
 	e, known := ob.Graph.Edge(key)
 	if e.Refused() || (refused && !e.Decision.Accepted) {
 		return time.Time{}
@@ -38,7 +38,7 @@ func passedBefore(e *flow.Edge, c *alert.Case) bool {
 	if e.Key == c.Sighting.Key && c.Record.Verdict != policy.Deny {
 		own = max(c.Record.Count, 1)
 	}
-	return e.Passed() > own && !foundNoListener(e)
+	return e.Passed() > own && !(foundNoListener(e) && ignoresClosed(c.Record.Verdict))
 }
 
 // foundNoListener reports whether all connections that reached the server found its port closed. Those that mode alert
@@ -48,27 +48,36 @@ func foundNoListener(e *flow.Edge) bool {
 	return t.Unanswered > 0 && t.Allowed == 0 && t.Unanswered >= t.WouldDeny
 }
 
+// ignoresClosed reports whether a connection with some verdict disregards the earlier ones that found no listener. Their
+// count is partly estimated, so a blocked connection does not: a missed outage is worse than a missed attempt of a scan.
+func ignoresClosed(v policy.Verdict) bool { return v != policy.Deny }
+
 // workedElsewhere indexes the edges of other nodes on which connections were answered.
 type workedElsewhere struct {
 	mu      sync.Mutex
 	version string
 	since   map[flow.Key]time.Time
+	open    map[flow.Key]bool // not all connections found the port closed
 	refused map[flow.Key]bool
 }
 
 // first returns when an edge first worked on another node, and whether it was refused there.
-func (w *workedElsewhere) first(cluster EdgeExchange, key flow.Key) (since time.Time, refused bool) {
+func (w *workedElsewhere) first(cluster EdgeExchange, key flow.Key, v policy.Verdict) (since time.Time, refused bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if version := cluster.RemoteEdgesVersion(); version != w.version {
 		w.version = version
 		w.indexLocked(cluster.RemoteEdges())
 	}
+	if !w.open[key] && ignoresClosed(v) {
+		return time.Time{}, w.refused[key]
+	}
 	return w.since[key], w.refused[key]
 }
 
 func (w *workedElsewhere) indexLocked(edges []flow.Edge) {
 	w.since = map[flow.Key]time.Time{}
+	w.open = map[flow.Key]bool{}
 	w.refused = map[flow.Key]bool{}
 	for _, e := range edges {
 		if e.Refused() {
@@ -76,9 +85,10 @@ func (w *workedElsewhere) indexLocked(edges []flow.Edge) {
 		}
 		// Only the node of a server pod knows whether it answered.
 		unconfirmed := e.Server.Kind == identity.Pod && e.AtServer.Heard == 0
-		if e.Passed() == 0 || unconfirmed || foundNoListener(&e) {
+		if e.Passed() == 0 || unconfirmed {
 			continue
 		}
+		w.open[e.Key] = w.open[e.Key] || !foundNoListener(&e)
 		if at, known := w.since[e.Key]; !known || e.First.Before(at) {
 			w.since[e.Key] = e.First
 		}

@@ -17,28 +17,38 @@ func TestClosedPortNeverWorked(t *testing.T) {
 	for _, tt := range []struct {
 		name     string
 		atServer flow.Tally
+		verdict  policy.Verdict
 		want     bool
 	}{
-		{"closed in mode learn", flow.Tally{Unanswered: 2}, false},
-		{"closed in mode alert", flow.Tally{WouldDeny: 2, Unanswered: 2}, false},
-		{"open in mode alert", flow.Tally{WouldDeny: 2}, true},
-		{"opened in mode alert", flow.Tally{WouldDeny: 3, Unanswered: 1}, true},
-		{"opened in mode learn", flow.Tally{Allowed: 2, Unanswered: 5}, true},
+		{"closed in mode learn", flow.Tally{Unanswered: 2}, policy.Alert, false},
+		{"closed in mode alert", flow.Tally{WouldDeny: 2, Unanswered: 2}, policy.Alert, false},
+		{"open in mode alert", flow.Tally{WouldDeny: 2}, policy.Alert, true},
+		{"opened in mode alert", flow.Tally{WouldDeny: 3, Unanswered: 1}, policy.Alert, true},
+		{"opened in mode learn", flow.Tally{Allowed: 2, Unanswered: 5}, policy.Alert, true},
+		{"blocked, and the counters may hide that it was opened", flow.Tally{WouldDeny: 501, Unanswered: 501}, policy.Deny, true},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			e := flow.Edge{Key: key, First: time.Unix(1, 0), AtServer: tt.atServer}
 			e.AtServer.Heard = 1
 
-			c := alert.Case{Sighting: flow.Sighting{Key: key}, Record: flow.Record{Verdict: policy.Alert, Count: 1}}
+			c := alert.Case{Sighting: flow.Sighting{Key: key}, Record: flow.Record{Verdict: tt.verdict, Count: 1}}
 			if got := passedBefore(&e, &c); got != tt.want {
 				t.Errorf("worked on this node: got %t, want %t", got, tt.want)
 			}
 
 			var elsewhere workedElsewhere
-			elsewhere.indexLocked([]flow.Edge{e})
-			if _, got := elsewhere.since[key]; got != tt.want {
-				t.Errorf("worked on another node: got %t, want %t", got, tt.want)
+			if since, _ := elsewhere.first(otherNode{edge: e}, key, tt.verdict); since.IsZero() == tt.want {
+				t.Errorf("worked on another node since %v, want it to have worked: %t", since, tt.want)
 			}
 		})
 	}
 }
+
+// otherNode is a cluster that has shared one edge.
+type otherNode struct {
+	EdgeExchange
+	edge flow.Edge
+}
+
+func (n otherNode) RemoteEdges() []flow.Edge   { return []flow.Edge{n.edge} }
+func (n otherNode) RemoteEdgesVersion() string { return "1" }
