@@ -39,8 +39,11 @@ func (k *checker) successIsTrue(t *turn) {
 
 // mustPass reports whether an allowed call has to pass. The output may name a limit instead, and a name needs its resolver.
 func (k *checker) mustPass(c *command, x call, m matrix) bool {
-	// The world is wider than a Deny rule for a part of it. That rule stays, and the output names it.
-	if !c.fromAlert() && len(c.Notes) > 0 && k.isKeptOut(c, x) {
+	// The world is wider than a Deny rule for a part of it. That rule stays, and the output names it. A team cannot read a
+	// cluster-wide rule, so its output only says that one may override the change.
+	isHidden := func(direction string) bool { return k.isHiddenFromTeam(x, direction) }
+	warnsTeam := c.Effect != nil && c.Effect.Overridable && slices.ContainsFunc(directions, isHidden)
+	if !c.fromAlert() && (len(c.Notes) > 0 || warnsTeam) && k.isKeptOut(c, x) {
 		return false
 	}
 	if !isName(x.server) {
