@@ -167,6 +167,14 @@ var correctionsOfV08 = []*correction{
 	},
 	{
 		since: "v0.8.0", commands: "`alerts`",
+		result: "The emergency switch no longer makes services learn their baselines again, so a new call raises a `new-edge` alert.",
+		explains: func(d difference) bool {
+			isSwitch := func(a listedAlert) bool { return a.Kind == "emergency" && a.Details.Acked == "" }
+			return d.in("alerts", "alerts show") && d.added("")["kind"] == "new-edge" && slices.ContainsFunc(d.currentAlerts, isSwitch)
+		},
+	},
+	{
+		since: "v0.8.0", commands: "`alerts`",
 		result: "The alert about a scan during learning has the `ip` of its client, which was empty.",
 		explains: func(d difference) bool {
 			return d.in("alerts", "alerts show") && d.subject == "[].client.ip" && d.want == "" && strings.Contains(d.previous.stdout, `"port-scan"`)
