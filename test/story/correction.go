@@ -85,12 +85,17 @@ func (d difference) losesResolverPod() bool {
 
 // omitsAcknowledged reports whether a list of denials lacks a call or lookup whose alert is acknowledged.
 func (d difference) omitsAcknowledged() bool {
-	denial, _ := d.want.(object)
-	if d.subject != ".denials[]" || d.got != nil {
+	denials := decodeAs[[]object](d.want) // the list is absent if it has lost all of them
+	if d.subject == ".denials[]" {
+		denials = []object{decodeAs[object](d.want)}
+	} else if d.subject != ".denials" {
 		return false
 	}
-	port, _ := strconv.Atoi(fmt.Sprint(denial["port"])) // a lookup has none
-	return slices.Contains(acknowledgedCalls(d.currentAlerts), call{fmt.Sprint(denial["client"]), fmt.Sprint(denial["server"]), port})
+	isOpen := func(denial object) bool {
+		port, _ := strconv.Atoi(fmt.Sprint(denial["port"])) // a lookup has none
+		return !slices.Contains(acknowledgedCalls(d.currentAlerts), call{fmt.Sprint(denial["client"]), fmt.Sprint(denial["server"]), port})
+	}
+	return d.got == nil && len(denials) > 0 && !slices.ContainsFunc(denials, isOpen)
 }
 
 // acknowledgedCalls returns the denied calls and lookups whose alerts are acknowledged.
