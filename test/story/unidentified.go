@@ -28,6 +28,7 @@ func (p *player) meetUnidentified(args []string) {
 	if _, passed := p.callAsUnidentified(x); !passed {
 		return
 	}
+	p.everPassed[x] = true // the matrix has no cell for it, but a commit that blocks it needs a confirmation
 	poll(longWait, func() bool { return slices.ContainsFunc(p.recorded(), p.isEdgeOf(x)) })
 	p.finish([]string{s.project, answer})
 
