@@ -383,6 +383,7 @@ func (p *player) applyPolicy(args []string) {
 			t.rewrites = true
 			cluster.applyAsOther(o)
 		})
+		p.expectUnprotectedAlert()
 		return
 	}
 	if p.folder {

@@ -159,7 +159,7 @@ func (p *player) deploy(args []string) {
 	if p.service(s.id) == nil && !p.partitioned {
 		p.services = append(p.services, s)
 		p.replacePods("deploy", s, 0, 1)
-		p.expectNewServiceAlert()
+		p.expectUnprotectedAlert()
 	}
 }
 

@@ -37,13 +37,13 @@ func statedGaps(c *command) (reasons []string) {
 	return reasons
 }
 
-// newServiceDelay is the longest time until a daemon reports a new service that runs unrestricted beside enforced ones.
-const newServiceDelay = 25 * time.Second
+// unprotectedDelay is the longest time until a daemon reports a new unrestricted service, or a loss of protection.
+const unprotectedDelay = 25 * time.Second
 
-// expectNewServiceAlert notes that the service which has just started may raise that alert.
-func (p *player) expectNewServiceAlert() {
+// expectUnprotectedAlert notes that a new service, or another tool's policy, may raise that alert.
+func (p *player) expectUnprotectedAlert() {
 	if slices.Contains(slices.Collect(maps.Values(p.now.modes)), "enforce") {
-		p.alertsDue = time.Now().Add(newServiceDelay)
+		p.alertsDue = time.Now().Add(unprotectedDelay)
 	}
 }
 

@@ -69,7 +69,7 @@ type player struct {
 	lastNews time.Time // of the last turn that a team only sees after a delay
 
 	lastTurn  time.Time // its end
-	alertsDue time.Time // see [player.expectNewServiceAlert]
+	alertsDue time.Time // see [player.expectUnprotectedAlert]
 
 	keepsCalling bool     // see [player.change]
 	draining     *service // it has no listeners during a change
