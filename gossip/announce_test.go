@@ -1,6 +1,8 @@
 package gossip
 
 import (
+	"log/slog"
+	"net/netip"
 	"testing"
 	"time"
 )
@@ -39,6 +41,33 @@ func TestStartWithdrawsNoEndpoint(t *testing.T) {
 		synchronize(t, peer, after)
 		if got := peer.Entries(after.self, Endpoints); len(got) != 1 || got[0].Key != pod.Key || len(sent) != 1 {
 			t.Errorf("backup %v: after the start, got %v and %d broadcasts; want only the pod and one", hasBackup, got, len(sent))
+		}
+	}
+}
+
+// A node that restarts from its stored state must not give a version that it has sent to another change.
+func TestRestartRepeatsNoVersion(t *testing.T) {
+	peer, before, _ := pair(t)
+	stored := must(before.Snapshot())
+	kinds := []Kind{Endpoints, Edges}
+	for _, kind := range kinds {
+		must(before.Write(kind, Entry{Key: "before", Value: []byte{1}}))
+	}
+	synchronize(t, peer, before)
+
+	after := must(Join(t.Context(), Config{
+		Node: before.self, Key: before.key, Stored: stored,
+		Bind: netip.MustParseAddrPort("127.0.0.1:0"), Log: slog.New(slog.DiscardHandler),
+	}))
+	defer after.Close()
+	for _, kind := range kinds {
+		must(after.State.Write(kind, Entry{Key: "after", Value: []byte{1}}))
+	}
+	synchronize(t, peer, after.State)
+
+	for _, kind := range kinds {
+		if got := peer.Entries(before.self, kind); len(got) != 1 || got[0].Key != "after" {
+			t.Errorf("%s: got %v, want only the entry from after the restart", kind, got)
 		}
 	}
 }

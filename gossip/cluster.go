@@ -151,6 +151,7 @@ func Join(ctx context.Context, c Config) (*Cluster, error) {
 		if err != nil {
 			c.Log.Warn("part of the stored cluster state is not usable and will be fetched again", "err", err)
 		}
+		g.State.resume()
 	}
 	if err := g.writeBlocks(); err != nil {
 		return nil, err

@@ -171,16 +171,8 @@ func (w *world) act() {
 			w.t.Fatal(err)
 		}
 		w.wrote = append(w.wrote, rec)
-	case x < 90: // the node crashes and restores its state from disk
-		saved, err := m.state.Snapshot()
-		if err != nil {
-			w.t.Fatal(err)
-		}
-		w.start(m)
-		if err := m.state.Restore(saved); err != nil {
-			w.t.Fatal(err)
-		}
-		w.pinAll()
+	case x < 90:
+		w.crash(m)
 	case x < 93: // the node restarts with an empty disk and publishes its endpoints again
 		m.lost = len(w.wrote)
 		w.start(m)
@@ -197,6 +189,22 @@ func (w *world) act() {
 	default:
 		clear(w.side)
 	}
+}
+
+// crash restarts a node from its disk, which lacks the last change that the node has sent. Its next change is another.
+func (w *world) crash(m *member) {
+	saved := must(m.state.Snapshot())
+	must(m.state.Write(Endpoints, Entry{Key: "unsaved", Value: []byte{1}}))
+	w.step()
+
+	w.start(m)
+	if err := m.state.Restore(saved); err != nil {
+		w.t.Fatal(err)
+	}
+	m.state.resume()
+	w.pinAll()
+	m.owned["started"] = w.now.String()
+	must(m.state.Write(Endpoints, Entry{Key: "started", Value: []byte(m.owned["started"])}))
 }
 
 // converged reports whether all nodes have the same summary.

@@ -34,7 +34,8 @@ func (k Kind) String() string {
 // Hash is a SHA-256.
 type Hash [sha256.Size]byte
 
-// Version orders the versions of one node state. An owner that has lost its state starts a later epoch.
+// Version orders the versions of one node state. The epoch is the time in milliseconds at which the owner began with an
+// empty or outdated state, plus one for each restart since.
 type Version struct {
 	_     struct{} `cbor:",toarray"`
 	Epoch uint64

@@ -170,13 +170,7 @@ func (s *State) onOwnState(h *Head) error {
 	if err := h.verify(s.pins[s.self]); err != nil {
 		return err
 	}
-	s.toggleState(ns)
-	ns.head.Version = Version{Epoch: max(h.Version.Epoch+1, uint64(s.clock.now().UnixMilli()))}
-	ns.recent = nil
-	s.unsaved.addState(stateID{s.self, h.Kind}, nil)
-	ns.seal(s.key)
-	s.toggleState(ns)
-	s.announceState(ns)
+	s.beginEpoch(ns, max(h.Version.Epoch+1, uint64(s.clock.now().UnixMilli())))
 	return nil
 }
 

@@ -101,6 +101,17 @@ func (s *State) Restore(data []byte) error {
 	return nil
 }
 
+// resume continues this node's restored states in the next epoch. Before a crash, the node may have sent changes that it
+// had not stored. If it gave their versions to other changes, the nodes that have the former would never fetch the latter.
+func (s *State) resume() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, kind := range []Kind{Endpoints, Edges} {
+		ns := s.states[stateID{s.self, kind}]
+		s.beginEpoch(ns, ns.head.Version.Epoch+1)
+	}
+}
+
 // restoreRecord accepts a record regardless of its timestamp, which was checked when it was stored. This node's clock
 // may be far behind after a restart.
 func (s *State) restoreRecord(r *Record) error {

@@ -133,6 +133,17 @@ func (s *State) writeOwn(ns *NodeState, entries []Entry) bool {
 	return written
 }
 
+// beginEpoch gives one of this node's own states a version that supersedes all those of earlier epochs.
+func (s *State) beginEpoch(ns *NodeState, epoch uint64) {
+	s.toggleState(ns)
+	ns.head.Version = Version{Epoch: epoch}
+	ns.recent = nil
+	s.unsaved.addState(stateID{s.self, ns.head.Kind}, nil)
+	ns.seal(s.key)
+	s.toggleState(ns)
+	s.announceState(ns)
+}
+
 func sizeOf(entries []Entry) (n int) {
 	for i := range entries {
 		n += len(entries[i].Key) + len(entries[i].Value)
