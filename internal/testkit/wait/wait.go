@@ -73,16 +73,22 @@ func Poll(timeout time.Duration, check func() error) error {
 }
 
 // Every calls check at a fixed interval until it returns nil. If ctx ends first, the error wraps both that of ctx and
-// the last result.
+// the last result, and also the result before it if the end of ctx has interrupted the last check.
 func Every(ctx context.Context, interval time.Duration, check func() error) error {
+	var last error
 	for {
 		err := check()
 		if isFinal(err) {
 			return err
 		}
+		if ctx.Err() != nil {
+			err = errors.Join(last, err)
+		}
+		last = err
+
 		select {
 		case <-ctx.Done():
-			return fmt.Errorf("%w: %w", err, ctx.Err())
+			return fmt.Errorf("%w: %w", last, ctx.Err())
 		case <-time.After(interval):
 		}
 	}
