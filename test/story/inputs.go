@@ -27,6 +27,7 @@ func (w *world) inputs() map[side]string {
 	}
 	var workloads []struct {
 		Name, Service, Mode string
+		Labels              map[string]string
 		Protection          struct{ Status string }
 	}
 	w.hosts[0].get("/v1/policies", &policies)

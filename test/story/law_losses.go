@@ -23,7 +23,7 @@ func (g *generator) losses(d dice) []string {
 	var steps []string
 	for range d.IntN(3) {
 		g.met("lose")
-		steps = append(steps, "lose "+projects[0]+" "+d.pick("label", "annotation", "annotation", "policy", "policy", "namespace"))
+		steps = append(steps, "lose "+projects[0]+" "+d.pick("label", "annotation", "annotation", "policy", "policy", "namespace", "pod-label"))
 	}
 	return steps
 }
