@@ -16,12 +16,14 @@ import (
 // A listedAlert is the part of an alert that identifies it.
 type listedAlert struct {
 	ID, Kind, Protocol string
-	Port               int
+	Port, Count        int
+	First              time.Time
 	Client, Server     struct{ Service, Workload, IP, Name string }
 	Details            struct {
-		Cause, Episode, Acked string
-		Workloads             []string
-		Edges                 []listedEdge
+		Cause, Episode, ClientID string
+		Acked                    time.Time
+		Workloads                []string
+		Edges                    []listedEdge
 	}
 }
 
@@ -29,7 +31,7 @@ type listedAlert struct {
 type listedEdge struct {
 	Client, Server, Name, Protocol string
 	Port, Count                    int
-	First                          time.Time
+	First, Last                    time.Time
 	Clients                        []string
 	Quarantined, AlsoQuarantined   bool
 }
@@ -59,6 +61,23 @@ func (a listedAlert) has(e listedEdge) bool {
 }
 
 func (a listedAlert) isOutage() bool { return a.Details.Cause != "" }
+
+// hasTimedID reports whether the alert's ID depends on timing. Any other is derived from its client alone.
+func (a listedAlert) hasTimedID() bool { return a.Details.Cause+a.Details.Episode != "" }
+
+// ownID returns the ID that the alert has outside an incident.
+func (a listedAlert) ownID() string { return cmp.Or(a.Details.ClientID, a.ID) }
+
+// changesOfAlert returns the differences in values that may vary elsewhere: an ID that a script can store, and a count of 0.
+func changesOfAlert(path string, want, got listedAlert) (out []changedValue) {
+	if !want.hasTimedID() && !got.hasTimedID() && want.ownID() != got.ownID() && alertID.MatchString(got.ID) {
+		out = append(out, changedValue{path + ".id", want.ownID(), got.ownID()})
+	}
+	if want.Count > 0 && got.Count == 0 {
+		out = append(out, changedValue{path + ".count", want.Count, got.Count})
+	}
+	return out
+}
 
 // sortKey orders alerts in the same way in every play.
 func (a listedAlert) sortKey() string {
@@ -153,6 +172,9 @@ func withFirstCallOf(previous, current object) object {
 	if !a.edgeNamedBy(a).isSameCall(b.edgeNamedBy(b)) {
 		adopt(out, current, "server", "protocol", "port", "breaks", "violated", "technique")
 		adoptIn(out, current, "details", "episode")
+		if a.Server.IP != "" && b.Server.IP == "" { // every server has one, so the comparison has to report that
+			adoptIn(out, previous, "server", "ip")
+		}
 		delete(out, "fix") // only some calls have one
 	} else if edge.Count > 1 && a.Server.Workload != b.Server.Workload { // another replica
 		adoptIn(out, current, "server", "workload", "ip")

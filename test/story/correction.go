@@ -102,7 +102,7 @@ func (d difference) omitsAcknowledged() bool {
 func acknowledgedCalls(alerts []listedAlert) (calls []call) {
 	for _, a := range alerts {
 		switch {
-		case a.Details.Acked == "":
+		case a.Details.Acked.IsZero():
 		case a.Kind == "denied-lookup":
 			calls = append(calls, call{a.Client.Service, a.Server.Name, lookup})
 		case a.Kind == "denied":

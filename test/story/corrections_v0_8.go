@@ -169,7 +169,7 @@ var correctionsOfV08 = []*correction{
 		since: "v0.8.0", commands: "`alerts`",
 		result: "The emergency switch no longer makes services learn their baselines again, so a new call raises a `new-edge` alert.",
 		explains: func(d difference) bool {
-			isSwitch := func(a listedAlert) bool { return a.Kind == "emergency" && a.Details.Acked == "" }
+			isSwitch := func(a listedAlert) bool { return a.Kind == "emergency" && a.Details.Acked.IsZero() }
 			return d.in("alerts", "alerts show") && d.added("")["kind"] == "new-edge" && slices.ContainsFunc(d.currentAlerts, isSwitch)
 		},
 	},

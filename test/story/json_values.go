@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"maps"
+	"reflect"
 	"regexp"
 	"slices"
 	"strings"
@@ -17,10 +18,17 @@ import (
 // varyingKeys have values that depend on the build, the machine or timing. They may even be zero, and so absent.
 var varyingKeys = []string{"version", "pid", "counters", "process", "passed", "lag"}
 
-// varyingPaths matches other values that vary, such as counts that include a repeated packet. They only have to be present.
+// varies reports whether the value of a key is one of those. The result of a test or of a probe is not.
+func varies(o object, key string) bool {
+	_, isBool := o[key].(bool)
+	_, isTest := o["failed"]
+	return slices.Contains(varyingKeys, key) && !isBool && !isTest
+}
+
+// varyingPaths matches other values that vary, such as counts that include a repeated packet. They only have to keep their type.
 var varyingPaths = regexp.MustCompile(`\.(watched|token|seconds|unobservedSeconds|count|bytes|kubernetes\.server)$`)
 
-// alertID matches the ID of an alert. That of some kinds depends on the time.
+// alertID matches the ID of an alert. That of some depends on the time; [changesOfAlert] compares the others.
 var alertID = regexp.MustCompile(`^[0-9a-z]{6}$`)
 
 // varyingParts replaces the parts of a string that differ between two runs.
@@ -89,7 +97,7 @@ func decodeAll(text string) any {
 }
 
 func compareValues(path string, want, got any) []changedValue {
-	if got != nil && varyingPaths.MatchString(path) {
+	if reflect.TypeOf(want) == reflect.TypeOf(got) && varyingPaths.MatchString(path) {
 		return nil
 	}
 
@@ -97,7 +105,7 @@ func compareValues(path string, want, got any) []changedValue {
 	switch want := want.(type) {
 	case nil:
 		list, _ := got.([]any)
-		isSame = len(list) == 0 // a key without a value is like a new key, but a list has gained elements
+		return compareLists(path, nil, list) // a key without a value is like a new key, but a list has gained elements
 	case object:
 		if got, ok := got.(object); ok {
 			return compareObjects(path, want, got)
@@ -124,10 +132,11 @@ func compareValues(path string, want, got any) []changedValue {
 
 func compareObjects(path string, want, got object) (out []changedValue) {
 	if isAlert(want) && isAlert(got) {
+		out = changesOfAlert(path, decodeAs[listedAlert](want), decodeAs[listedAlert](got))
 		want = withFirstCallOf(want, got)
 	}
 	for _, key := range slices.Sorted(maps.Keys(want)) {
-		if !slices.Contains(varyingKeys, key) {
+		if !varies(want, key) {
 			out = append(out, compareValues(path+"."+key, want[key], got[key])...)
 		}
 	}
@@ -138,7 +147,12 @@ func compareObjects(path string, want, got object) (out []changedValue) {
 func compareLists(path string, want, got []any) (out []changedValue) {
 	// Sentences and advice may be added, joined and reordered.
 	if len(want) > 0 && len(got) > 0 && !slices.ContainsFunc(want, func(v any) bool { return !isText(path, v) }) {
-		return nil
+		for _, v := range got {
+			if _, isString := v.(string); !isString {
+				out = append(out, changedValue{path + "[]", nil, v})
+			}
+		}
+		return out
 	}
 
 	type pair struct {
@@ -193,7 +207,7 @@ func compareStrings(path, want, got string) []changedValue {
 		return compareValues(path, decodeYAML(want), decodeYAML(got))
 	case argumentsOf(want) != nil: // it may gain flags; the steps that run it compare its effect
 		isSame = parseCommand(argumentsOf(want)).verb == parseCommand(argumentsOf(got)).verb
-	case strings.HasSuffix(path, ".id") && alertID.MatchString(want):
+	case (strings.HasSuffix(path, ".id") || strings.HasSuffix(path, ".clientID")) && alertID.MatchString(want):
 		isSame = alertID.MatchString(got)
 	case isText(path, want):
 		isSame = got != ""

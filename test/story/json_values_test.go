@@ -19,6 +19,7 @@ func TestCompareJSON(t *testing.T) {
 		{"a command with another flag", `{"next":"bulkhead protect"}`, `{"next":"bulkhead protect -n shop"}`, nil},
 		{"a new key of a policy in JSON", `{"yaml":"{\"apiVersion\":\"v1\"}"}`, `{"yaml":"{\"apiVersion\":\"v1\",\"a\":1}"}`, nil},
 		{"another layout of YAML", `{"yaml":"apiVersion: v1\nspec: {a: 1}"}`, `{"yaml":"# note\napiVersion: v1\nspec:\n  a: 1"}`, nil},
+		{"other counts of a shadow", `{"shadow":{"passed":3}}`, `{"shadow":{"passed":0}}`, nil},
 		{"JSON instead of text", `Done.`, `{"done":true}`, nil},
 
 		{"a lost key", `{"a":{"b":1}}`, `{"a":{}}`, []string{".a.b"}},
@@ -35,6 +36,10 @@ func TestCompareJSON(t *testing.T) {
 		{"another command", `{"next":"bulkhead protect"}`, `{"next":"bulkhead status"}`, []string{".next"}},
 		{"another policy in JSON", `{"yaml":"{\"apiVersion\":\"v1\"}"}`, `{"yaml":"{\"apiVersion\":\"v2\"}"}`, []string{".yaml[].apiVersion"}},
 		{"another policy", `{"yaml":"apiVersion: v1\nspec: {a: 1}"}`, `{"yaml":"apiVersion: v1\nspec: {a: 2}"}`, []string{".yaml[].spec.a"}},
+		{"objects instead of sentences", `{"notes":["db has no policy yet"]}`, `{"notes":[{"text":"db has no policy"}]}`, []string{".notes[]"}},
+		{"another type of a count", `{"count":2}`, `{"count":"2"}`, []string{".count"}},
+		{"fewer passed tests", `[{"file":"a","passed":3,"failed":[]}]`, `[{"file":"a","passed":0,"failed":[]}]`, []string{"[].passed"}},
+		{"a failed probe", `{"passed":true}`, `{"passed":false}`, []string{".passed"}},
 		{"text instead of JSON", `{"done":true}`, `Done.`, []string{""}},
 	} {
 		got := namesOf(compareJSON(c.previous, c.current), func(v changedValue) string { return v.path })
