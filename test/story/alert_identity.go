@@ -110,18 +110,34 @@ func counterpartID(id string, own, others []listedAlert) string {
 		return id
 	}
 	best, score := id, 0
-	for _, a := range filter(own, func(a listedAlert) bool { return a.ID == id && a.Details.Cause+a.Details.Episode != "" }) {
-		for _, b := range others {
-			n := a.likeness(b)
-			if len(a.callsQuarantinedIn(b)) > 0 {
-				n = 1
-			}
-			if n > score {
-				best, score = b.ID, n
-			}
+	for i, a := range own {
+		if a.ID != id || !a.hasTimedID() {
+			continue
+		}
+		// Several episodes or outages can have the same calls. Only their order tells them apart.
+		position := len(filter(own[:i], func(o listedAlert) bool { return o.Kind == a.Kind && o.sortKey() == a.sortKey() }))
+		if closest, n := a.closestOf(others); n > score {
+			best, score = closest[min(position, len(closest)-1)].ID, n
 		}
 	}
 	return best
+}
+
+// closestOf returns the alerts that are most like a, and their likeness.
+func (a listedAlert) closestOf(others []listedAlert) (closest []listedAlert, score int) {
+	for _, b := range others {
+		n := a.likeness(b)
+		if len(a.callsQuarantinedIn(b)) > 0 {
+			n = 1
+		}
+		if n > score {
+			closest, score = nil, n
+		}
+		if n == score {
+			closest = append(closest, b)
+		}
+	}
+	return closest, score
 }
 
 // callsQuarantinedIn returns the calls of an outage that another alert of its client has with a quarantine, and without a cause.
@@ -138,6 +154,14 @@ func (a listedAlert) callsOfLaterEpisode(b listedAlert) []listedEdge {
 		return nil
 	}
 	return filter(b.Details.Edges, func(e listedEdge) bool { return e.metQuarantine() && a.has(e) })
+}
+
+// wasListedWith reports whether the previous release has a like alert in which a call has already met a quarantine. The call
+// then has not moved there.
+func (a listedAlert) wasListedWith(e listedEdge, previous []listedAlert) bool {
+	return slices.ContainsFunc(previous, func(o listedAlert) bool {
+		return a.likeness(o) > 0 && a.hasTimedID() == o.hasTimedID() && find(o.Details.Edges, e.isSameCall).metQuarantine()
+	})
 }
 
 // edgeNamedBy returns the call of a that the fields of another alert describe. Its port is 0 if there is none.

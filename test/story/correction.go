@@ -135,10 +135,14 @@ func (d difference) onlyDefersBlockers() bool {
 // function between returns those calls for an alert of each release.
 func (d difference) movesCalls(between func(previous, current listedAlert) []listedEdge) bool {
 	var moved, to []listedEdge
-	for _, a := range d.previousAlerts {
+	for i, a := range d.previousAlerts {
+		others := slices.Delete(slices.Clone(d.previousAlerts), i, i+1)
 		for _, b := range d.currentAlerts {
 			for _, e := range between(a, b) {
-				moved, to = append(moved, find(a.Details.Edges, e.isSameCall)), append(to, e)
+				from := find(a.Details.Edges, e.isSameCall)
+				if a.isOutage() && from.metQuarantine() || !b.wasListedWith(e, others) {
+					moved, to = append(moved, from), append(to, e)
+				}
 			}
 		}
 	}

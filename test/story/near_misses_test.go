@@ -88,3 +88,36 @@ func TestCorrectionsOfEmptyLists(t *testing.T) {
 		{"another first permission", permissions("null"), permissions(`[{"rule":"shop/db ingress[0]"}]`), false},
 	})
 }
+
+func TestCallsThatWereAlreadyThereHaveNotMoved(t *testing.T) {
+	first, outage := alertOf("first1", "", "db-1", "db quarantined"), alertOf("outage", "change", "db-1", "db")
+	later := withDetail(alertOf("later1", "", "db-1", "db quarantined"), "episode", "db:TCP/80")
+
+	checkPairs(t, []playPair{
+		{"an outage joins an earlier denial", listing(outage, alertOf("first1", "", "db-1", "db")), listing(first), true},
+		{"an outage vanishes", listing(outage, first), listing(first), false},
+		{"the first episode vanishes", listing(first, later), listing(later), false},
+	})
+}
+
+func TestCounterpartOfARepeatedCall(t *testing.T) {
+	list := func(ids ...string) (alerts []listedAlert) {
+		for _, id := range ids {
+			a := alertOf(id, "", "db-1", "db")
+			if id != "first1" {
+				withDetail(a, "episode", id)
+			}
+			alerts = append(alerts, decodeAs[listedAlert](a))
+		}
+		return alerts
+	}
+	own := list("first1", "later1", "later2")
+	for id, want := range map[string]string{"first1": "first1", "later1": "other1", "later2": "other2"} {
+		if got := counterpartID(id, own, list("first1", "other1", "other2")); got != want {
+			t.Errorf("%s: got %s, want %s", id, got, want)
+		}
+	}
+	if got := counterpartID("later2", own, list("first1", "other1")); got != "other1" {
+		t.Errorf("with fewer episodes: got %s, want the latest one", got)
+	}
+}
