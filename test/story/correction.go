@@ -4,9 +4,10 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
+	"net/netip"
 	"slices"
-	"strconv"
 	"strings"
+	"time"
 )
 
 // A correction is a result that a release has changed on purpose.
@@ -83,35 +84,48 @@ func (d difference) losesResolverPod() bool {
 	return change["direction"] == "egress" && change["gains"] == nil && isService(peer) && strings.HasSuffix(lost, fmt.Sprint("/", resolverPodPort))
 }
 
-// omitsAcknowledged reports whether a list of denials lacks a call or lookup whose alert is acknowledged.
-func (d difference) omitsAcknowledged() bool {
-	denials := decodeAs[[]object](d.want) // the list is absent if it has lost all of them
-	if d.subject == ".denials[]" {
-		denials = []object{decodeAs[object](d.want)}
-	} else if d.subject != ".denials" {
-		return false
-	}
-	isOpen := func(denial object) bool {
-		port, _ := strconv.Atoi(fmt.Sprint(denial["port"])) // a lookup has none
-		return !slices.Contains(acknowledgedCalls(d.currentAlerts), call{fmt.Sprint(denial["client"]), fmt.Sprint(denial["server"]), port})
-	}
-	return d.got == nil && len(denials) > 0 && !slices.ContainsFunc(denials, isOpen)
+// A listedDenial is a call or a lookup that protect or review lists.
+type listedDenial struct {
+	Client, Server, Name, Protocol, State string
+	Port                                  int
+	Names                                 []string // of the server, if that is an address
 }
 
-// acknowledgedCalls returns the denied calls and lookups whose alerts are acknowledged.
-func acknowledgedCalls(alerts []listedAlert) (calls []call) {
-	for _, a := range alerts {
-		switch {
-		case a.Details.Acked.IsZero():
-		case a.Kind == "denied-lookup":
-			calls = append(calls, call{a.Client.Service, a.Server.Name, lookup})
-		case a.Kind == "denied":
-			for _, e := range a.Details.Edges {
-				calls = append(calls, call{a.Client.Service, cmp.Or(e.Name, e.Server), e.Port})
+// omitsAcknowledged reports whether one of some lists lacks only blocked calls or lookups whose alerts are acknowledged.
+func (d difference) omitsAcknowledged(lists ...string) bool {
+	list, isElement := strings.CutSuffix(d.subject, "[]")
+	denials := decodeAs[[]listedDenial](d.want) // the list is absent if it has lost all of them
+	if isElement {
+		denials = []listedDenial{decodeAs[listedDenial](d.want)}
+	}
+	isOpen := func(x listedDenial) bool { return x.State != "denied" || !d.isAcknowledged(x) }
+	return slices.Contains(lists, list) && d.got == nil && len(denials) > 0 && !slices.ContainsFunc(denials, isOpen)
+}
+
+// isAcknowledged reports whether the alert about a denial is acknowledged, and its call has not recurred before the command.
+func (d difference) isAcknowledged(x listedDenial) bool {
+	var acked, last time.Time
+	for _, a := range d.currentAlerts {
+		edges := filter(a.Details.Edges, func(e listedEdge) bool { return x.isCallOf(a, e) })
+		isLookup := a.Kind == "denied-lookup" && x.Port == 0 && x.Client == a.Client.Service && cmp.Or(x.Name, x.Server) == a.Server.Name
+		if (isLookup || len(edges) > 0) && a.Details.Acked.After(acked) {
+			acked = a.Details.Acked
+		}
+		for _, e := range edges {
+			if e.Last.After(last) && e.Last.Before(d.current.ended) {
+				last = e.Last
 			}
 		}
 	}
-	return calls
+	return !acked.IsZero() && !last.After(acked)
+}
+
+// isCallOf reports whether a denial is a call of an alert. The world stands for the addresses that the graph has merged.
+func (x listedDenial) isCallOf(a listedAlert, e listedEdge) bool {
+	_, err := netip.ParseAddr(e.Server)
+	isAddress := x.Server == e.Server || x.Server == "world" && err == nil
+	isServer := isAddress || e.Name != "" && (x.Server == e.Name || slices.Contains(x.Names, e.Name))
+	return x.Client == cmp.Or(e.Client, a.Client.Service) && isServer && x.Protocol == e.Protocol && x.Port == e.Port
 }
 
 // onlyDefersBlockers reports whether each service that has lost its blockers is still to be enforced by a later run.

@@ -66,7 +66,7 @@ func TestCorrectionsExplainNoPlantedFault(t *testing.T) {
 		"lost packets":    {subject: ofPackets, about: "shop/web shop/db 5432", want: true, got: false},
 		"a lower mode":    {subject: ofMode, about: "shop/db", want: "enforce", got: "learn"},
 		"a missing field": {subject: ".steps[].services", want: []any{"shop/db"}},
-		"a hidden lookup": {subject: ".denials[]", want: object{"client": "shop/web", "server": "pay.example", "protocol": "lookup"}},
+		"a hidden lookup": {subject: ".denials[]", want: object{"client": "shop/web", "server": "pay.example", "protocol": "lookup", "state": "denied"}},
 		"another loss":    {subject: ".effect.changes[]", got: object{"direction": "egress", "peer": "shop/db", "loses": "TCP/5432"}},
 	}
 
@@ -106,7 +106,7 @@ func TestCorrectionsTellNearMisses(t *testing.T) {
 	}
 	withoutDenial := func(acknowledged call) difference {
 		protect := typed("protect -n shop", "{}")
-		denial := object{"client": "shop/web", "server": "shop/db", "port": 5432.0}
+		denial := object{"client": "shop/web", "server": "shop/db", "port": 5432.0, "state": "denied"}
 		a := decodeAs[listedAlert](object{"kind": "denied", "client": object{"service": acknowledged.client}, "details": object{
 			"acked": "2027-01-02T03:04:05Z", "edges": []object{{"server": acknowledged.server, "port": acknowledged.port}},
 		}})

@@ -404,7 +404,10 @@ var correctionsOfV09 = []*correction{
 		since: "v0.9.0", commands: "`protect`, `review`",
 		result: "They omit the blocked calls of an acknowledged alert until those occur again; `review --all` lists them. " +
 			"For a call that belongs to an attack, `deny` precedes `allow`.",
-		explains: func(d difference) bool { return d.in("protect") && d.omitsAcknowledged() },
+		explains: func(d difference) bool {
+			isReview := d.in("review") && !d.previous.has("--all")
+			return d.in("protect") && d.omitsAcknowledged(".denials") || isReview && d.omitsAcknowledged(".denied", ".lookups")
+		},
 	},
 	{
 		since: "v0.9.0", commands: "`bulkheadd`",

@@ -1,6 +1,7 @@
 package story
 
 import (
+	"strings"
 	"testing"
 	"time"
 )
@@ -120,4 +121,46 @@ func TestCounterpartOfARepeatedCall(t *testing.T) {
 	if got := counterpartID("later2", own, list("first1", "other1")); got != "other1" {
 		t.Errorf("with fewer episodes: got %s, want the latest one", got)
 	}
+}
+
+func TestOnlyAcknowledgedCallsAreOmitted(t *testing.T) {
+	const (
+		denial = `{"client":"shop/web","server":"db","protocol":"TCP","port":80,"state":"denied"}`
+		lookup = `{"client":"shop/web","name":"pay.example","state":"denied"}`
+	)
+	acked := func(kind string, edge object) object {
+		a := withDetail(withValue(alertOf("abc123", "", "db-1", "db"), "kind", kind), "acked", second(10))
+		for key, value := range edge {
+			a["details"].(object)["edges"].([]object)[0][key] = value
+		}
+		return a
+	}
+	omits := func(name, line, key, element string, agree bool, alerts ...object) playPair {
+		return playPair{name, printing(line, `{"`+key+`":[`+element+`]}`), printing(line, `{}`, alerts...), agree}
+	}
+	with := func(old, text string) string { return strings.Replace(denial, old, text, 1) }
+	plain := acked("denied", nil)
+	ofLookup := withValue(acked("denied-lookup", nil), "server", object{"name": "pay.example"})
+	toName := acked("denied", object{"server": "203.0.113.8", "name": "pay.example"})
+	again := withDetail(acked("denied", object{"last": second(20)}), "acked", nil)
+
+	checkPairs(t, []playPair{
+		omits("a call", "protect", "denials", denial, true, plain),
+		omits("a lookup", "protect", "denials", `{"client":"shop/web","server":"pay.example","protocol":"lookup","state":"denied"}`, true, ofLookup),
+		omits("a call of a scan", "protect", "denials", denial, true, acked("port-scan", nil)),
+		omits("a call to any outside host", "protect", "denials", with(`"db"`, `"world"`), true, acked("denied", object{"server": "203.0.113.7"})),
+		omits("a call in a review", "review", "denied", denial, true, plain),
+		omits("a name in a review", "review", "denied", with(`"db"`, `"203.0.113.7","names":["pay.example"]`), true, toName),
+		omits("a lookup in a review", "review", "lookups", lookup, true, ofLookup),
+		omits("a call that recurs after the command", "protect", "denials", denial, true, acked("denied", object{"last": second(40)})),
+
+		omits("a full review", "review --all", "denied", denial, false, plain),
+		omits("another name", "review", "denied", with(`"db"`, `"203.0.113.7","names":["mail.example"]`), false, toName),
+		omits("a held call", "review", "held", denial, false, plain),
+		omits("another protocol", "protect", "denials", with("TCP", "UDP"), false, plain),
+		omits("a call that has passed", "protect", "denials", with("denied", "alerted"), false, plain),
+		omits("a call of another client", "protect", "denials", denial, false, acked("denied", object{"client": "shop/api"})),
+		omits("a call that has recurred", "protect", "denials", denial, false, acked("denied", object{"last": second(20)})),
+		omits("a call that has recurred in another alert", "protect", "denials", denial, false, plain, again),
+	})
 }
