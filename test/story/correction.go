@@ -201,6 +201,38 @@ func (d difference) addsQuarantineAlert() bool {
 	return a.Kind == "denied" && len(blocked) > 0 && len(blocked) == len(a.Details.Edges)
 }
 
+// acknowledgesMore reports whether "alerts ack" differs only in further results for alerts of new kinds, including a given one.
+func (d difference) acknowledgesMore(kind string) bool {
+	if !d.in("alerts ack") || !d.isOfJSON() {
+		return false
+	}
+	want, got := decodeEach(d.previous.stdout), decodeEach(d.current.stdout)
+	isMore := false
+	for _, newKind := range []string{"emergency", "unprotected"} {
+		former, now := withoutKind(want, newKind, d.previousAlerts), withoutKind(got, newKind, d.currentAlerts)
+		if len(got)-len(now) > len(want)-len(former) {
+			want, got, isMore = former, now, isMore || newKind == kind
+		}
+	}
+	return isMore && len(compareLists("", want, got)) == 0
+}
+
+// withoutKind returns the results that are not about the alerts of a kind.
+func withoutKind(results []any, kind string, alerts []listedAlert) []any {
+	return filter(results, func(result any) bool {
+		id := decodeAs[listedAlert](result).ID
+		return !slices.ContainsFunc(alerts, func(a listedAlert) bool { return a.ID == id && a.Kind == kind })
+	})
+}
+
+// wasSwitchOn reports whether the emergency switch was on at some time. Its alert is raised later, but names its beginning.
+func (d difference) wasSwitchOn(at time.Time) bool {
+	return slices.ContainsFunc(d.currentAlerts, func(a listedAlert) bool {
+		since, err := time.Parse(time.RFC3339, strings.TrimPrefix(a.Details.Episode, "emergency switch of "))
+		return a.Kind == "emergency" && err == nil && at.After(since) && (a.Details.Acked.IsZero() || at.Before(a.Details.Acked))
+	})
+}
+
 // raisesMode reports whether a service has a stricter mode than with the previous release.
 func (d difference) raisesMode() bool {
 	order := []string{"learn", "alert", "enforce"}

@@ -161,16 +161,15 @@ var correctionsOfV08 = []*correction{
 		since: "v0.8.0", commands: "`alerts`",
 		result: "It lists an alert of the kind `emergency` while the emergency switch is on.",
 		explains: func(d difference) bool {
-			acksOneMore := d.in("alerts ack") && len(d.current.args) == len(d.previous.args)+1
-			return d.in("alerts") && d.added("")["kind"] == "emergency" || acksOneMore && d.isOfJSON()
+			return d.in("alerts") && d.added("")["kind"] == "emergency" || d.acknowledgesMore("emergency")
 		},
 	},
 	{
 		since: "v0.8.0", commands: "`alerts`",
 		result: "The emergency switch no longer makes services learn their baselines again, so a new call raises a `new-edge` alert.",
 		explains: func(d difference) bool {
-			isSwitch := func(a listedAlert) bool { return a.Kind == "emergency" && a.Details.Acked.IsZero() }
-			return d.in("alerts", "alerts show") && d.added("")["kind"] == "new-edge" && slices.ContainsFunc(d.currentAlerts, isSwitch)
+			a := decodeAs[listedAlert](d.added(""))
+			return d.in("alerts", "alerts show") && a.Kind == "new-edge" && d.wasSwitchOn(a.First)
 		},
 	},
 	{

@@ -190,10 +190,9 @@ var correctionsOfV09 = []*correction{
 		result: "An alert of the kind `unprotected` reports protection that ended without a command, and a new unrestricted service. " +
 			"The warning about a renamed service appears at once instead of within five seconds.",
 		explains: func(d difference) bool {
-			acksMore := d.in("alerts ack") && len(d.current.args) > len(d.previous.args)
 			warning, _ := d.added(".warningDetails")["text"].(string)
 			warnsSooner := d.in("status") && strings.Contains(warning, "carry the policies over")
-			return d.in("alerts") && d.added("")["kind"] == "unprotected" || acksMore && d.isOfJSON() || warnsSooner
+			return d.in("alerts") && d.added("")["kind"] == "unprotected" || d.acknowledgesMore("unprotected") || warnsSooner
 		},
 	},
 	{

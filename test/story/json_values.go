@@ -77,9 +77,8 @@ func compareJSON(previous, current string) []changedValue {
 	return compareValues("", want, decodeAll(current))
 }
 
-// decodeAll returns a JSON document, or a list if there are several. It returns nil for other text.
-func decodeAll(text string) any {
-	var documents []any
+// decodeEach returns the JSON documents of an output, or nil for other text.
+func decodeEach(text string) (documents []any) {
 	for decoder := json.NewDecoder(strings.NewReader(text)); decoder.More(); {
 		var v any
 		if decoder.Decode(&v) != nil {
@@ -87,6 +86,12 @@ func decodeAll(text string) any {
 		}
 		documents = append(documents, v)
 	}
+	return documents
+}
+
+// decodeAll returns a JSON document, or a list if there are several. It returns nil for other text.
+func decodeAll(text string) any {
+	documents := decodeEach(text)
 	switch len(documents) {
 	case 0:
 		return nil

@@ -164,3 +164,33 @@ func TestOnlyAcknowledgedCallsAreOmitted(t *testing.T) {
 		omits("a call that has recurred in another alert", "protect", "denials", denial, false, plain, again),
 	})
 }
+
+func TestAcknowledgingANewKindExcusesNothingElse(t *testing.T) {
+	const one, other = `{"id":"abc123","alerts":1}`, `{"id":"xyz789","alerts":1}`
+	previous := printing("alerts ack abc123", one)
+	current := func(kind, stdout string) []outcome {
+		return printing("alerts ack abc123 xyz789", stdout, object{"id": "abc123", "kind": "denied"}, object{"id": "xyz789", "kind": kind})
+	}
+
+	checkPairs(t, []playPair{
+		{"a loss of protection", previous, current("unprotected", one+other), true},
+		{"the emergency switch", previous, current("emergency", one+other), true},
+		{"another denial", previous, current("denied", one+other), false},
+		{"another number", previous, current("unprotected", `{"id":"abc123","alerts":2}`+other), false},
+		{"a lost field", previous, current("unprotected", `{"id":"abc123"}`+other), false},
+	})
+}
+
+func TestOnlyCallsUnderTheSwitchRaiseMoreAlerts(t *testing.T) {
+	after := func(name string, began int, lifted any, agree bool) playPair {
+		edge := withValue(withValue(alertOf("abc123", "", "db-1", "db"), "kind", "new-edge"), "first", second(began))
+		emergency := object{"kind": "emergency", "details": object{"episode": "emergency switch of 2027-01-02T03:04:10.5Z", "acked": lifted}}
+		return playPair{name, listing(), printing("alerts", string(toJSON([]object{edge})), edge, emergency), agree}
+	}
+	checkPairs(t, []playPair{
+		after("the switch is on", 15, nil, true),
+		after("the switch has been lifted since", 15, second(20), true),
+		after("a call before it", 5, nil, false),
+		after("a call after it", 25, second(20), false),
+	})
+}
