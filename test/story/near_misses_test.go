@@ -194,3 +194,16 @@ func TestOnlyCallsUnderTheSwitchRaiseMoreAlerts(t *testing.T) {
 		after("a call after it", 25, second(20), false),
 	})
 }
+
+func TestPaceOfCallsOutsideTheMatrix(t *testing.T) {
+	now := time.Now()
+	for _, step := range []string{"unidentified shop/db nobody", "by-address shop/web pay.example", "emergency by-address shop/web pay.example"} {
+		var p pace
+		if p.note(outcome{step: step}, now); !p.due("bulkhead alerts").After(now) {
+			t.Errorf("%q does not delay the next step", step)
+		}
+	}
+	if p := (pace{countersDue: now}); !p.due("script allow ALERT=denied").Equal(now) {
+		t.Error("a script chooses an alert before the counters are read")
+	}
+}

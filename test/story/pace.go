@@ -1,6 +1,7 @@
 package story
 
 import (
+	"slices"
 	"strings"
 	"time"
 )
@@ -15,7 +16,8 @@ type pace struct {
 
 // note records the calls of a step that has just ended.
 func (p *pace) note(o outcome, now time.Time) {
-	if len(o.sent) > 0 || strings.HasPrefix(o.step, "by-address ") { // the matrix has no cell for such a call
+	// An action may be the argument of another.
+	if len(o.sent) > 0 || slices.ContainsFunc(strings.Fields(o.step), callsOutsideMatrix) {
 		p.alertsDue = now.Add(alertDelay)
 	}
 	for c, former := range p.denied {
@@ -33,9 +35,14 @@ func (p *pace) note(o outcome, now time.Time) {
 	}
 }
 
+// callsOutsideMatrix reports whether an action makes calls that the matrix has no cell for, and does not wait for their alerts.
+func callsOutsideMatrix(action string) bool {
+	return action == "by-address" || action == "unidentified"
+}
+
 // due returns the earliest time of a step.
 func (p *pace) due(step string) time.Time {
-	readsAlerts := strings.Contains(step, " alerts") || choosesAlert(step)
+	readsAlerts := strings.Contains(step, " alerts") || strings.Contains(step, " ALERT") || choosesAlert(step)
 	switch {
 	case strings.Contains(step, " --idle "): // it measures the time since the calls
 		return time.Time{}
