@@ -40,10 +40,11 @@ func (k *checker) successIsTrue(t *turn) {
 // mustPass reports whether an allowed call has to pass. The output may name a limit instead, and a name needs its resolver.
 func (k *checker) mustPass(c *command, x call, m matrix) bool {
 	// The world is wider than a Deny rule for a part of it. That rule stays, and the output names it. A team cannot read a
-	// cluster-wide rule, so its output only says that one may override the change.
-	isHidden := func(direction string) bool { return k.isHiddenFromTeam(x, direction) }
-	warnsTeam := c.Effect != nil && c.Effect.Overridable && slices.ContainsFunc(directions, isHidden)
-	if !c.fromAlert() && (len(c.Notes) > 0 || warnsTeam) && k.isKeptOut(c, x) {
+	// cluster-wide rule, so its output only says that one may override the change for calls that were not recorded.
+	isAnnounced := func(direction string) bool {
+		return len(c.Notes) > 0 || k.isBeyondTeam(c.Effect, x) && k.isHiddenFromTeam(x, direction)
+	}
+	if !c.fromAlert() && (len(c.Notes) > 0 || k.team) && c.namesRange() && k.explain(x).isKeptOut(isAnnounced) {
 		return false
 	}
 	if !isName(x.server) {
@@ -56,14 +57,19 @@ func (k *checker) mustPass(c *command, x call, m matrix) bool {
 	return k.reachesResolver(k.service(x.client)) == yes && !keepsList
 }
 
-// isKeptOut reports whether a command names a range or a pattern, and a Deny rule matches an end of a call in it.
-func (k *checker) isKeptOut(c *command, x call) bool {
-	namesRange := slices.ContainsFunc(c.args[:2], func(word string) bool { return word == "world" || isRange(word) || strings.Contains(word, "*") })
-	if !namesRange {
-		return false
+// namesRange reports whether an end of a decision is a range or a pattern.
+func (c *command) namesRange() bool {
+	return slices.ContainsFunc(c.args[:2], func(word string) bool { return word == "world" || isRange(word) || strings.Contains(word, "*") })
+}
+
+// isKeptOut reports whether Deny rules match ends of a call, and an output has announced each of them.
+func (x explanation) isKeptOut(isAnnounced func(direction string) bool) bool {
+	byRule := map[string]bool{
+		"egress":  x.Egress.Verdict == "deny" && x.Egress.Rule != "",
+		"ingress": x.Ingress.Verdict == "deny" && x.Ingress.Rule != "",
 	}
-	why := k.explain(x)
-	return why.Egress.Verdict == "deny" && why.Egress.Rule != "" || why.Ingress.Verdict == "deny" && why.Ingress.Rule != ""
+	denying := filter(directions, func(direction string) bool { return byRule[direction] })
+	return len(denying) > 0 && len(filter(denying, isAnnounced)) == len(denying)
 }
 
 func (k *checker) modeIsSet(t *turn, c *command) {
