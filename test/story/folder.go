@@ -53,6 +53,8 @@ type folderCommit struct {
 	unconfirmed *command   // the first attempt to apply it; nil if it is empty or unchanged
 	commands    []*command // that had to succeed
 	left        []string   // the policies that are no longer in the files, as NAMESPACE/NAME
+
+	blocksUnidentified bool // it may have blocked the call of an unidentified client
 }
 
 // applyFolder applies the folder of a host if it has changed, and then runs the deletions that the turn's command has
@@ -80,12 +82,14 @@ func (p *player) applyFolder(t *turn) {
 		return c
 	}
 	if changed && len(current) > 0 {
+		before := p.unidentifiedVerdicts()
 		c := run("policy", "apply", "-f", folderName)
 		t.commit.unconfirmed = c
 		if c.code == exitRefused {
 			c = run("policy", "apply", "-f", folderName, "--yes")
 		}
 		t.commit.commands = append(t.commit.commands, c)
+		t.commit.blocksUnidentified = mayBlock(p.unidentified, before, p.unidentifiedVerdicts())
 	}
 	if t.command != nil {
 		for _, line := range t.command.deletions() {
@@ -167,10 +171,13 @@ func (k *checker) folderApplies(t *turn) {
 		k.require(t, "folder-deletes", !slices.Contains(t.commit.left, name), "%s has left the files, and is still active", name)
 	}
 
-	mayBreak := slices.ContainsFunc(sortedCalls(k.everPassed), func(x call) bool {
-		return t.before.verdicts[x].passes != no && t.after.verdicts[x].passes != yes
-	})
+	mayBreak := t.commit.blocksUnidentified || mayBlock(sortedCalls(k.everPassed), t.before.verdicts, t.after.verdicts)
 	if c := t.commit.unconfirmed; c != nil {
 		k.require(t, "folder-needs-no-confirmation", c.code == 0 || mayBreak, "no call is blocked, but got %s", c.outcome())
 	}
+}
+
+// mayBlock reports whether a change may have blocked one of some calls.
+func mayBlock(calls []call, before, after map[call]verdict) bool {
+	return slices.ContainsFunc(calls, func(x call) bool { return before[x].passes != no && after[x].passes != yes })
 }

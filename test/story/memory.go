@@ -11,19 +11,20 @@ import (
 
 // memory is what the user may expect because of earlier turns.
 type memory struct {
-	lastUsed    map[call]time.Time // when the latest attempt of a call that passed began (law 7)
-	observed    map[call]bool      // calls that passed, and that nobody refused (law 7)
-	everPassed  map[call]bool      // calls that passed at any time (law 5)
-	refused     map[call]bool      // calls that the user does not expect to pass
-	blocked     map[call]bool      // calls that were blocked, and that no command has named since (law 6)
-	confirmed   map[call]answer    // whether policy allows a call, as a command confirmed (law 9)
-	undone      map[call]bool      // calls that an undo blocked (law 3)
-	byAddress   map[call]bool      // calls to names that a command or a printed risk named by address, or by an alias's target (law 7)
-	deferred    map[call]answer    // what a command decided for an end that had no policy yet (law 9)
-	decidedBy   map[call]*command  // the command that last allowed or denied a call (law 9)
-	undoable    []*change          // those that are not undone, the latest last (law 3)
-	generations []*turn            // all commands that made a change, since a service was last forgotten (law 3)
-	tried       map[call]try       // all calls that were made (law 11)
+	lastUsed     map[call]time.Time // when the latest attempt of a call that passed began (law 7)
+	observed     map[call]bool      // calls that passed, and that nobody refused (law 7)
+	everPassed   map[call]bool      // calls that passed at any time (law 5)
+	unidentified []call             // likewise, from unidentified clients (law 5)
+	refused      map[call]bool      // calls that the user does not expect to pass
+	blocked      map[call]bool      // calls that were blocked, and that no command has named since (law 6)
+	confirmed    map[call]answer    // whether policy allows a call, as a command confirmed (law 9)
+	undone       map[call]bool      // calls that an undo blocked (law 3)
+	byAddress    map[call]bool      // calls to names that a command or a printed risk named by address, or by an alias's target (law 7)
+	deferred     map[call]answer    // what a command decided for an end that had no policy yet (law 9)
+	decidedBy    map[call]*command  // the command that last allowed or denied a call (law 9)
+	undoable     []*change          // those that are not undone, the latest last (law 3)
+	generations  []*turn            // all commands that made a change, since a service was last forgotten (law 3)
+	tried        map[call]try       // all calls that were made (law 11)
 
 	resolvedBy  map[call]netip.Addr // the resolver of the client when a call last passed (law 7)
 	overTCP     map[call]bool       // the queries that could be repeated over TCP (law 7)

@@ -28,7 +28,7 @@ func (p *player) meetUnidentified(args []string) {
 	if _, passed := p.callAsUnidentified(x); !passed {
 		return
 	}
-	p.everPassed[x] = true // the matrix has no cell for it, but a commit that blocks it needs a confirmation
+	p.unidentified = append(p.unidentified, x)
 	poll(longWait, func() bool { return slices.ContainsFunc(p.recorded(), p.isEdgeOf(x)) })
 	p.finish([]string{s.project, answer})
 
@@ -38,6 +38,17 @@ func (p *player) meetUnidentified(args []string) {
 	p.checkLaw(4, func(k *checker) {
 		k.require(t, "answer-unidentified", passed == (answer == "addresses" || admitsOthers), "%v passes: %t, after the answer %s", x, passed, answer)
 	})
+}
+
+// unidentifiedVerdicts returns the cells that the matrix lacks, for the calls that have passed and whose servers run.
+func (p *player) unidentifiedVerdicts() map[call]verdict {
+	verdicts := map[call]verdict{}
+	for _, x := range p.unidentified {
+		if s := p.service(x.server); s != nil && len(s.pods) > 0 {
+			verdicts[x] = p.explain(x).verdict()
+		}
+	}
+	return verdicts
 }
 
 // callAsUnidentified makes the call. Law 1 requires that explain agrees with the packets.
