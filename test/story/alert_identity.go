@@ -16,12 +16,14 @@ import (
 // A listedAlert is the part of an alert that identifies it.
 type listedAlert struct {
 	ID, Kind, Protocol string
-	Port               int
+	Port, Count        int
+	First              time.Time
 	Client, Server     struct{ Service, Workload, IP, Name string }
 	Details            struct {
-		Cause, Episode, Acked string
-		Workloads             []string
-		Edges                 []listedEdge
+		Cause, Episode, ClientID string
+		Acked                    time.Time
+		Workloads                []string
+		Edges                    []listedEdge
 	}
 }
 
@@ -29,7 +31,7 @@ type listedAlert struct {
 type listedEdge struct {
 	Client, Server, Name, Protocol string
 	Port, Count                    int
-	First                          time.Time
+	First, Last                    time.Time
 	Clients                        []string
 	Quarantined, AlsoQuarantined   bool
 }
@@ -59,6 +61,23 @@ func (a listedAlert) has(e listedEdge) bool {
 }
 
 func (a listedAlert) isOutage() bool { return a.Details.Cause != "" }
+
+// hasTimedID reports whether the alert's ID depends on timing. Any other is derived from its client alone.
+func (a listedAlert) hasTimedID() bool { return a.Details.Cause+a.Details.Episode != "" }
+
+// ownID returns the ID that the alert has outside an incident.
+func (a listedAlert) ownID() string { return cmp.Or(a.Details.ClientID, a.ID) }
+
+// changesOfAlert returns the differences in values that may vary elsewhere: an ID that a script can store, and a count of 0.
+func changesOfAlert(path string, want, got listedAlert) (out []changedValue) {
+	if !want.hasTimedID() && !got.hasTimedID() && want.ownID() != got.ownID() && alertID.MatchString(got.ID) {
+		out = append(out, changedValue{path + ".id", want.ownID(), got.ownID()})
+	}
+	if want.Count > 0 && got.Count == 0 {
+		out = append(out, changedValue{path + ".count", want.Count, got.Count})
+	}
+	return out
+}
 
 // sortKey orders alerts in the same way in every play.
 func (a listedAlert) sortKey() string {
@@ -91,18 +110,34 @@ func counterpartID(id string, own, others []listedAlert) string {
 		return id
 	}
 	best, score := id, 0
-	for _, a := range filter(own, func(a listedAlert) bool { return a.ID == id && a.Details.Cause+a.Details.Episode != "" }) {
-		for _, b := range others {
-			n := a.likeness(b)
-			if len(a.callsQuarantinedIn(b)) > 0 {
-				n = 1
-			}
-			if n > score {
-				best, score = b.ID, n
-			}
+	for i, a := range own {
+		if a.ID != id || !a.hasTimedID() {
+			continue
+		}
+		// Several episodes or outages can have the same calls. Only their order tells them apart.
+		position := len(filter(own[:i], func(o listedAlert) bool { return o.Kind == a.Kind && o.sortKey() == a.sortKey() }))
+		if closest, n := a.closestOf(others); n > score {
+			best, score = closest[min(position, len(closest)-1)].ID, n
 		}
 	}
 	return best
+}
+
+// closestOf returns the alerts that are most like a, and their likeness.
+func (a listedAlert) closestOf(others []listedAlert) (closest []listedAlert, score int) {
+	for _, b := range others {
+		n := a.likeness(b)
+		if len(a.callsQuarantinedIn(b)) > 0 {
+			n = 1
+		}
+		if n > score {
+			closest, score = nil, n
+		}
+		if n == score {
+			closest = append(closest, b)
+		}
+	}
+	return closest, score
 }
 
 // callsQuarantinedIn returns the calls of an outage that another alert of its client has with a quarantine, and without a cause.
@@ -119,6 +154,14 @@ func (a listedAlert) callsOfLaterEpisode(b listedAlert) []listedEdge {
 		return nil
 	}
 	return filter(b.Details.Edges, func(e listedEdge) bool { return e.metQuarantine() && a.has(e) })
+}
+
+// wasListedWith reports whether the previous release has a like alert in which a call has already met a quarantine. The call
+// then has not moved there.
+func (a listedAlert) wasListedWith(e listedEdge, previous []listedAlert) bool {
+	return slices.ContainsFunc(previous, func(o listedAlert) bool {
+		return a.likeness(o) > 0 && a.hasTimedID() == o.hasTimedID() && find(o.Details.Edges, e.isSameCall).metQuarantine()
+	})
 }
 
 // edgeNamedBy returns the call of a that the fields of another alert describe. Its port is 0 if there is none.
@@ -153,6 +196,9 @@ func withFirstCallOf(previous, current object) object {
 	if !a.edgeNamedBy(a).isSameCall(b.edgeNamedBy(b)) {
 		adopt(out, current, "server", "protocol", "port", "breaks", "violated", "technique")
 		adoptIn(out, current, "details", "episode")
+		if a.Server.IP != "" && b.Server.IP == "" { // every server has one, so the comparison has to report that
+			adoptIn(out, previous, "server", "ip")
+		}
 		delete(out, "fix") // only some calls have one
 	} else if edge.Count > 1 && a.Server.Workload != b.Server.Workload { // another replica
 		adoptIn(out, current, "server", "workload", "ip")

@@ -4,9 +4,10 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
+	"net/netip"
 	"slices"
-	"strconv"
 	"strings"
+	"time"
 )
 
 // A correction is a result that a release has changed on purpose.
@@ -83,35 +84,48 @@ func (d difference) losesResolverPod() bool {
 	return change["direction"] == "egress" && change["gains"] == nil && isService(peer) && strings.HasSuffix(lost, fmt.Sprint("/", resolverPodPort))
 }
 
-// omitsAcknowledged reports whether a list of denials lacks a call or lookup whose alert is acknowledged.
-func (d difference) omitsAcknowledged() bool {
-	denials := decodeAs[[]object](d.want) // the list is absent if it has lost all of them
-	if d.subject == ".denials[]" {
-		denials = []object{decodeAs[object](d.want)}
-	} else if d.subject != ".denials" {
-		return false
-	}
-	isOpen := func(denial object) bool {
-		port, _ := strconv.Atoi(fmt.Sprint(denial["port"])) // a lookup has none
-		return !slices.Contains(acknowledgedCalls(d.currentAlerts), call{fmt.Sprint(denial["client"]), fmt.Sprint(denial["server"]), port})
-	}
-	return d.got == nil && len(denials) > 0 && !slices.ContainsFunc(denials, isOpen)
+// A listedDenial is a call or a lookup that protect or review lists.
+type listedDenial struct {
+	Client, Server, Name, Protocol, State string
+	Port                                  int
+	Names                                 []string // of the server, if that is an address
 }
 
-// acknowledgedCalls returns the denied calls and lookups whose alerts are acknowledged.
-func acknowledgedCalls(alerts []listedAlert) (calls []call) {
-	for _, a := range alerts {
-		switch {
-		case a.Details.Acked == "":
-		case a.Kind == "denied-lookup":
-			calls = append(calls, call{a.Client.Service, a.Server.Name, lookup})
-		case a.Kind == "denied":
-			for _, e := range a.Details.Edges {
-				calls = append(calls, call{a.Client.Service, cmp.Or(e.Name, e.Server), e.Port})
+// omitsAcknowledged reports whether one of some lists lacks only blocked calls or lookups whose alerts are acknowledged.
+func (d difference) omitsAcknowledged(lists ...string) bool {
+	list, isElement := strings.CutSuffix(d.subject, "[]")
+	denials := decodeAs[[]listedDenial](d.want) // the list is absent if it has lost all of them
+	if isElement {
+		denials = []listedDenial{decodeAs[listedDenial](d.want)}
+	}
+	isOpen := func(x listedDenial) bool { return x.State != "denied" || !d.isAcknowledged(x) }
+	return slices.Contains(lists, list) && d.got == nil && len(denials) > 0 && !slices.ContainsFunc(denials, isOpen)
+}
+
+// isAcknowledged reports whether the alert about a denial is acknowledged, and its call has not recurred before the command.
+func (d difference) isAcknowledged(x listedDenial) bool {
+	var acked, last time.Time
+	for _, a := range d.currentAlerts {
+		edges := filter(a.Details.Edges, func(e listedEdge) bool { return x.isCallOf(a, e) })
+		isLookup := a.Kind == "denied-lookup" && x.Port == 0 && x.Client == a.Client.Service && cmp.Or(x.Name, x.Server) == a.Server.Name
+		if (isLookup || len(edges) > 0) && a.Details.Acked.After(acked) {
+			acked = a.Details.Acked
+		}
+		for _, e := range edges {
+			if e.Last.After(last) && e.Last.Before(d.current.ended) {
+				last = e.Last
 			}
 		}
 	}
-	return calls
+	return !acked.IsZero() && !last.After(acked)
+}
+
+// isCallOf reports whether a denial is a call of an alert. The world stands for the addresses that the graph has merged.
+func (x listedDenial) isCallOf(a listedAlert, e listedEdge) bool {
+	_, err := netip.ParseAddr(e.Server)
+	isAddress := x.Server == e.Server || x.Server == "world" && err == nil
+	isServer := isAddress || e.Name != "" && (x.Server == e.Name || slices.Contains(x.Names, e.Name))
+	return x.Client == cmp.Or(e.Client, a.Client.Service) && isServer && x.Protocol == e.Protocol && x.Port == e.Port
 }
 
 // onlyDefersBlockers reports whether each service that has lost its blockers is still to be enforced by a later run.
@@ -135,10 +149,14 @@ func (d difference) onlyDefersBlockers() bool {
 // function between returns those calls for an alert of each release.
 func (d difference) movesCalls(between func(previous, current listedAlert) []listedEdge) bool {
 	var moved, to []listedEdge
-	for _, a := range d.previousAlerts {
+	for i, a := range d.previousAlerts {
+		others := slices.Delete(slices.Clone(d.previousAlerts), i, i+1)
 		for _, b := range d.currentAlerts {
 			for _, e := range between(a, b) {
-				moved, to = append(moved, find(a.Details.Edges, e.isSameCall)), append(to, e)
+				from := find(a.Details.Edges, e.isSameCall)
+				if a.isOutage() && from.metQuarantine() || !b.wasListedWith(e, others) {
+					moved, to = append(moved, from), append(to, e)
+				}
 			}
 		}
 	}
@@ -181,6 +199,38 @@ func (d difference) addsQuarantineAlert() bool {
 	a := decodeAs[listedAlert](d.added(""))
 	blocked := filter(a.Details.Edges, func(e listedEdge) bool { return e.Quarantined })
 	return a.Kind == "denied" && len(blocked) > 0 && len(blocked) == len(a.Details.Edges)
+}
+
+// acknowledgesMore reports whether "alerts ack" differs only in further results for alerts of new kinds, including a given one.
+func (d difference) acknowledgesMore(kind string) bool {
+	if !d.in("alerts ack") || !d.isOfJSON() {
+		return false
+	}
+	want, got := decodeEach(d.previous.stdout), decodeEach(d.current.stdout)
+	isMore := false
+	for _, newKind := range []string{"emergency", "unprotected"} {
+		former, now := withoutKind(want, newKind, d.previousAlerts), withoutKind(got, newKind, d.currentAlerts)
+		if len(got)-len(now) > len(want)-len(former) {
+			want, got, isMore = former, now, isMore || newKind == kind
+		}
+	}
+	return isMore && len(compareLists("", want, got)) == 0
+}
+
+// withoutKind returns the results that are not about the alerts of a kind.
+func withoutKind(results []any, kind string, alerts []listedAlert) []any {
+	return filter(results, func(result any) bool {
+		id := decodeAs[listedAlert](result).ID
+		return !slices.ContainsFunc(alerts, func(a listedAlert) bool { return a.ID == id && a.Kind == kind })
+	})
+}
+
+// wasSwitchOn reports whether the emergency switch was on at some time. Its alert is raised later, but names its beginning.
+func (d difference) wasSwitchOn(at time.Time) bool {
+	return slices.ContainsFunc(d.currentAlerts, func(a listedAlert) bool {
+		since, err := time.Parse(time.RFC3339, strings.TrimPrefix(a.Details.Episode, "emergency switch of "))
+		return a.Kind == "emergency" && err == nil && at.After(since) && (a.Details.Acked.IsZero() || at.Before(a.Details.Acked))
+	})
 }
 
 // raisesMode reports whether a service has a stricter mode than with the previous release.

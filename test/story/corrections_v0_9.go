@@ -190,10 +190,9 @@ var correctionsOfV09 = []*correction{
 		result: "An alert of the kind `unprotected` reports protection that ended without a command, and a new unrestricted service. " +
 			"The warning about a renamed service appears at once instead of within five seconds.",
 		explains: func(d difference) bool {
-			acksMore := d.in("alerts ack") && len(d.current.args) > len(d.previous.args)
 			warning, _ := d.added(".warningDetails")["text"].(string)
 			warnsSooner := d.in("status") && strings.Contains(warning, "carry the policies over")
-			return d.in("alerts") && d.added("")["kind"] == "unprotected" || acksMore && d.isOfJSON() || warnsSooner
+			return d.in("alerts") && d.added("")["kind"] == "unprotected" || d.acknowledgesMore("unprotected") || warnsSooner
 		},
 	},
 	{
@@ -404,7 +403,10 @@ var correctionsOfV09 = []*correction{
 		since: "v0.9.0", commands: "`protect`, `review`",
 		result: "They omit the blocked calls of an acknowledged alert until those occur again; `review --all` lists them. " +
 			"For a call that belongs to an attack, `deny` precedes `allow`.",
-		explains: func(d difference) bool { return d.in("protect") && d.omitsAcknowledged() },
+		explains: func(d difference) bool {
+			isReview := d.in("review") && !d.previous.has("--all")
+			return d.in("protect") && d.omitsAcknowledged(".denials") || isReview && d.omitsAcknowledged(".denied", ".lookups")
+		},
 	},
 	{
 		since: "v0.9.0", commands: "`bulkheadd`",
