@@ -71,3 +71,32 @@ func TestRestartRepeatsNoVersion(t *testing.T) {
 		}
 	}
 }
+
+// A restored backup, or a store that no longer accepts writes, makes a node start twice from the same state.
+func TestSameStoredStateRepeatsNoVersion(t *testing.T) {
+	peer, first, _ := pair(t)
+	stored, now := must(first.Snapshot()), first.clock.now()
+	kinds := []Kind{Endpoints, Edges}
+	for _, key := range []string{"a", "b", "c", "d", "e", "f"} {
+		now = now.Add(time.Minute)
+		s := NewState(StateConfig{Node: first.self, Key: first.key, Now: func() time.Time { return now }, Broadcast: first.outbox})
+		if err := s.Restore(stored); err != nil {
+			t.Fatal(err)
+		}
+		s.resume()
+		if drift := s.Version(s.self, Endpoints).Epoch - first.Version(s.self, Endpoints).Epoch; drift > 1000 {
+			t.Errorf("start %s: the epoch of the endpoints moved by %d ms, so the node seems to have lost its state", key, drift)
+		}
+		for _, kind := range kinds {
+			must(s.Write(kind, Entry{Key: key, Value: []byte{1}}))
+		}
+
+		synchronize(t, s, peer)
+		synchronize(t, peer, s)
+		for _, kind := range kinds {
+			if got := peer.Entries(s.self, kind); len(got) != 1 || got[0].Key != key {
+				t.Errorf("start %s, %s: got %v, want only the entry of that start", key, kind, got)
+			}
+		}
+	}
+}

@@ -35,7 +35,7 @@ func (k Kind) String() string {
 type Hash [sha256.Size]byte
 
 // Version orders the versions of one node state. The epoch is the time in milliseconds at which the owner began with an
-// empty or outdated state, plus one for each restart since.
+// empty or outdated state. Each restart raises it; for endpoints, only by a fraction of a second.
 type Version struct {
 	_     struct{} `cbor:",toarray"`
 	Epoch uint64

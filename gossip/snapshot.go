@@ -101,15 +101,20 @@ func (s *State) Restore(data []byte) error {
 	return nil
 }
 
-// resume continues this node's restored states in the next epoch. Before a crash, the node may have sent changes that it
+// maxEpochStep is the most that a restart adds to the epoch of the endpoints. It is small, because other nodes read that epoch
+// as the time at which this node began with an empty state. It is prime, so that a coarse clock yields all steps.
+const maxEpochStep = 251
+
+// resume continues this node's restored states in a later epoch. Before a crash, the node may have sent changes that it
 // had not stored. If it gave their versions to other changes, the nodes that have the former would never fetch the latter.
+// The epochs depend on the clock, because a node can start twice from the same state: from a backup, or if its store fails.
 func (s *State) resume() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, kind := range []Kind{Endpoints, Edges} {
-		ns := s.states[stateID{s.self, kind}]
-		s.beginEpoch(ns, ns.head.Version.Epoch+1)
-	}
+	now := uint64(s.clock.now().UnixMilli())
+	endpoints, edges := s.states[stateID{s.self, Endpoints}], s.states[stateID{s.self, Edges}]
+	s.beginEpoch(endpoints, endpoints.head.Version.Epoch+1+now%maxEpochStep)
+	s.beginEpoch(edges, max(edges.head.Version.Epoch+1, now))
 }
 
 // restoreRecord accepts a record regardless of its timestamp, which was checked when it was stored. This node's clock

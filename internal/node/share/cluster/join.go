@@ -38,7 +38,7 @@ func (c *Member) Join(ctx context.Context) error {
 		return fmt.Errorf("cluster %s: %w", c.settings.Name, err)
 	}
 	if conf.Stored != nil {
-		// The node has begun a new epoch. Store it before its first change, or the start after a crash would begin it again.
+		// The node has begun a new epoch. Store it before its first change, or the start after a crash could begin it again.
 		c.gossipJournal.write(c.State, true)
 	}
 	if _, err := c.State.Write(gossip.Edges, edgeshare.Marker()); err != nil {

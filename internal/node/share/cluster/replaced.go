@@ -106,8 +106,8 @@ func (c *Member) WasReplaced(node string) bool {
 	return d != nil && c.now().Sub(d.replaced) < doubtLife
 }
 
-// StateSince returns when a member began with an empty state, by its own clock. A restart adds only a millisecond. It
-// is zero until that state has arrived.
+// StateSince returns when a member began with an empty state, by its own clock. A restart adds only a fraction of a
+// second. It is zero until that state has arrived.
 func (c *Member) StateSince(node string) time.Time {
 	epoch := c.State.Version(node, gossip.Endpoints).Epoch
 	if epoch == 0 {
