@@ -76,3 +76,16 @@ func TestAffectedIsLimited(t *testing.T) {
 		t.Errorf("another node may send %d services", len(services))
 	}
 }
+
+func TestOtherNodesFollowALossWithinANamespace(t *testing.T) {
+	f := newFleet(t, "a", "b")
+	for _, lost := range [][]string{{"ops/api"}, {"ops/api", "ops/db"}, {"ops/api"}} {
+		want := lossOf(f.clock.now, lost...)
+		f.nodes[0].Add(want, 0)
+		f.pass(15 * time.Second)
+		f.pass(15 * time.Second)
+		if got, _ := f.nodes[1].List()[0].SeenFrom("ops"); got.Reason != want.Reason {
+			t.Errorf("the other node shows %q, want %q", got.Reason, want.Reason)
+		}
+	}
+}

@@ -56,8 +56,8 @@ type sharedState struct {
 	with           string
 	evidenceGrowth int
 	frames         int
-	clients        int // outside clients of all edges
-	affected       string
+	clients        int    // outside clients of all edges
+	loss           string // the description of a loss of protection, which changes without a new event
 }
 
 func sharedStateOf(r *entry) sharedState {
@@ -76,7 +76,9 @@ func sharedStateOf(r *entry) sharedState {
 		with:           r.With,
 		evidenceGrowth: r.evidenceGrowth,
 		frames:         len(d.Frames),
-		affected:       strings.Join(d.Affected, " "),
+	}
+	if a.Kind == Unprotected {
+		s.loss = a.Reason + a.Advice + strings.Join(d.Affected, " ")
 	}
 	for _, response := range d.Responses {
 		s.responded = response.Time
