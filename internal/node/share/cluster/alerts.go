@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"strings"
@@ -49,7 +50,7 @@ func (c *Member) shareAlerts(former map[string]bool) {
 	changed, gone := c.alerts.List.News()
 	var list []gossip.Entry
 	for _, s := range changed {
-		value, err := json.Marshal(s)
+		value, err := encodeAlert(s)
 		if err != nil || len(value) > maxSharedAlert {
 			c.log.Debug("alert not sent to other nodes", "alert", s.Alert.ID, "bytes", len(value), "err", err)
 			continue
@@ -75,11 +76,52 @@ func (c *Member) shareAlerts(former map[string]bool) {
 func (c *Member) receiveAlert(owner, key string) {
 	var s *alert.Shared // nil withdraws the alert
 	if value, exists := c.State.Entry(owner, gossip.Endpoints, key); exists {
-		s = &alert.Shared{}
-		if err := json.Unmarshal(value, s); err != nil || len(value) > maxSharedAlert {
+		var err error
+		if s, err = decodeAlert(value); err != nil || len(value) > maxSharedAlert {
 			c.log.Debug("alert refused", "node", owner, "key", key, "bytes", len(value), "err", err)
 			s = nil
 		}
 	}
 	c.alerts.Hear(owner, strings.TrimPrefix(key, alertKey), s)
+}
+
+// sharedAlert is the value of an [alertKey].
+type sharedAlert struct {
+	alert.Shared
+	// Loss is the reason of a loss of protection in several namespaces. v0.8.0 would show the alert's own field to the team of
+	// its client.
+	Loss string `json:"loss,omitempty"`
+}
+
+// encodeAlert shortens a loss of protection that exceeds maxSharedAlert, so that its teams still see it. It modifies the
+// details of s.
+func encodeAlert(s alert.Shared) ([]byte, error) {
+	out := sharedAlert{Shared: s}
+	a := &out.Alert
+	if len(a.Details.Affected) == 0 {
+		return json.Marshal(out)
+	}
+
+	brief := "services have lost protection; node " + a.Node + " has the details"
+	namespace, _, _ := strings.Cut(a.Client.Service, "/")
+	if seen, _ := a.SeenFrom(namespace); seen.Reason != a.Reason {
+		out.Loss, a.Reason = a.Reason, brief
+	}
+	value, err := json.Marshal(out)
+	if len(value) > maxSharedAlert {
+		a.Advice, a.Details.Advice = "for the commands that restore it, show this alert on node "+a.Node, nil
+		value, err = json.Marshal(out)
+	}
+	if len(value) > maxSharedAlert {
+		out.Loss, a.Reason = "", brief
+		value, err = json.Marshal(out)
+	}
+	return value, err
+}
+
+func decodeAlert(value []byte) (*alert.Shared, error) {
+	var in sharedAlert
+	err := json.Unmarshal(value, &in)
+	in.Alert.Reason = cmp.Or(in.Loss, in.Alert.Reason)
+	return &in.Shared, err
 }
