@@ -47,7 +47,8 @@ func (w *Watcher) alertOf(ctx context.Context, s *state.State, e episode, group 
 		a.Details.AddAffected(storedNames(group)...)
 		mismatches := w.mismatches(s, group)
 		a.Reason = w.describeLoss(s, words, group, mismatches)
-		list, label := w.restoring(ctx, s, words, group), "restore it: "
+		all := w.restoring(ctx, s, words, group)
+		list, label := all[:min(len(all), maxNamed)], "restore it: "
 		has := func(p advice.Purpose) bool {
 			return slices.ContainsFunc(list, func(x advice.Advice) bool { return x.Purpose == p })
 		}
@@ -62,6 +63,9 @@ func (w *Watcher) alertOf(ctx context.Context, s *state.State, e episode, group 
 			}
 		}
 		a.Advice = label + suggest(&a, list)
+		if len(list) < len(all) {
+			a.Advice += fmt.Sprintf("; these are the first %d of %d commands, and afterwards this alert lists the next", len(list), len(all))
+		}
 		if has(advice.Undo) && slices.ContainsFunc(group, finding.followsEditOfPolicy) {
 			a.Advice += "; if the policy is applied from Git, add --out with its folder, and commit the files"
 		}
@@ -217,7 +221,7 @@ func (w *Watcher) restoring(ctx context.Context, s *state.State, words directory
 	if len(policies) > 0 {
 		list = append(list, protecting(words, policies)...)
 	}
-	return list[:min(len(list), maxNamed)]
+	return list
 }
 
 // protecting returns the run of protect for some services.

@@ -632,3 +632,24 @@ func TestRenames(t *testing.T) {
 		})
 	}
 }
+
+func TestAdviceSaysThatItIsPartial(t *testing.T) {
+	r := newRig(t, inKubernetes)
+	var orders []string
+	for i := range 25 {
+		r.run(fmt.Sprintf("shop/s%02d", i))
+		orders = append(orders, fmt.Sprintf(`{"kind": "service", "name": "s%02d"}`, i))
+	}
+	annotate := func(orders []string) {
+		before := r.Desired.Snapshot()
+		r.Desired.SetNamespaceQuarantines("shop", "["+strings.Join(orders, ",")+"]")
+		r.watcher.Quarantined("", before, r.Desired.Snapshot())
+	}
+	annotate(orders)
+	r.expect()
+
+	annotate(nil)
+	r.expect("bulkhead quarantine shop/s19; these are the first 20 of 25 commands")
+	annotate(orders[:20])
+	r.expect("restore it: bulkhead quarantine shop/s20 &&", "shop/s24; to accept")
+}
