@@ -17,6 +17,7 @@ type Rules struct {
 	Policies   uint64 // the [Digest] of the policies that they were compiled from
 	Lookups    uint64 `json:",omitempty"` // their [LookupsDigest]; 0 from earlier releases
 	Quarantine string `json:",omitempty"` // the reason
+	Predicate  string `json:",omitempty"` // that reason without its subject; empty from earlier releases
 	Problem    string `json:",omitempty"` // why they are not up to date
 	Superseded bool   `json:",omitempty"` // the node has received other policies, and is about to apply them
 
@@ -121,7 +122,7 @@ func NewTable(desired *State, reports map[string]Report) *Table {
 		}
 		rules := reports[NodeOf(s.View, w)].Workloads[RulesKey(w)]
 		if rules.Quarantine != "" && !w.Local {
-			s.Quarantines[w.ID], _ = QuarantineSet(w.Namespace, rules.Quarantine) // only the reason varies, so it is valid
+			s.Quarantines[w.ID], _ = quarantineSet(w.Namespace, rules.Quarantine, rules.Predicate) // only the reason varies, so it is valid
 		}
 	}
 	return t

@@ -20,32 +20,42 @@ type Quarantines map[string]*policy.Set
 
 // QuarantineSet returns the set of a quarantine. why appears in alerts and explanations.
 func QuarantineSet(namespace, why string) (*policy.Set, error) {
+	return quarantineSet(namespace, why, "")
+}
+
+// predicateKey is the annotation in which an isolating policy has its reason without a subject; see [QuarantinePredicate].
+const predicateKey = "predicate"
+
+func quarantineSet(namespace, why, predicate string) (*policy.Set, error) {
 	// Only a Deny ends the built-in rule for DNS, and only the admin tier governs a workload's calls to its own Service.
 	noEgress := policy.Policy{Kind: policy.KindClusterNetworkPolicy, Name: directory.QuarantinePolicy, Spec: policy.Spec{
 		Reason: why,
 		Tier:   policy.AdminTier,
 		Egress: []policy.Rule{{Action: policy.ActionDeny}},
 	}}
-	isolation := isolating(namespace, why)
+	isolation := isolating(namespace, why, predicate)
 	isolation.Spec.Lookups = &policy.Lookups{}
 	return policy.NewSet(noEgress, isolation)
 }
 
 // UnidentifiedSet is like QuarantineSet for a workload whose policies are unknown, because its labels are. It can reach
-// its node and its resolvers, so that it can start.
-func UnidentifiedSet(namespace, why string) (*policy.Set, error) {
-	p := isolating(namespace, why)
+// its node and its resolvers, so that it can start. source is what will report the labels.
+func UnidentifiedSet(namespace, source string) (*policy.Set, error) {
+	predicate := "is isolated until " + source + " reports its labels"
+	p := isolating(namespace, "it "+predicate, predicate)
 	p.Spec.Egress = []policy.Rule{{Peers: []policy.Peer{{Network: policy.NetworkNode}, {Network: policy.NetworkDNS}}}}
 	return policy.NewSet(p)
 }
 
 // isolating returns a policy that isolates both directions, and admits the node.
-func isolating(namespace, why string) policy.Policy {
-	return policy.Policy{Kind: policy.KindPolicy, Namespace: namespace, Name: directory.QuarantinePolicy, Spec: policy.Spec{
+func isolating(namespace, why, predicate string) policy.Policy {
+	p := policy.Policy{Kind: policy.KindPolicy, Namespace: namespace, Name: directory.QuarantinePolicy, Spec: policy.Spec{
 		Reason:      why,
 		PolicyTypes: []networkingv1.PolicyType{networkingv1.PolicyTypeIngress, networkingv1.PolicyTypeEgress},
 		Ingress:     []policy.Rule{{Peers: []policy.Peer{{Network: policy.NetworkNode}}}},
 	}}
+	p.Annotations = map[string]string{predicateKey: predicate}
+	return p
 }
 
 // Confine returns the sides of a workload, given those compiled from [State.SetOf].

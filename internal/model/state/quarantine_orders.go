@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"hash/fnv"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
@@ -118,8 +117,16 @@ func (o QuarantineOrder) AppliesAt(now time.Time) bool {
 }
 
 // Reason returns the text for alerts and explanations.
-func (o QuarantineOrder) Reason() string {
-	text := "it is in quarantine"
+func (o QuarantineOrder) Reason() string { return "it " + o.Predicate() }
+
+// Set returns the set that confines the workloads of the order.
+func (o QuarantineOrder) Set() (*policy.Set, error) {
+	return quarantineSet(o.Namespace, o.Reason(), o.Predicate())
+}
+
+// Predicate returns the part of a sentence about the order that follows its subject.
+func (o QuarantineOrder) Predicate() string {
+	text := "is in quarantine"
 	if !o.Until.IsZero() {
 		text += " until " + o.Until.Local().Format("Jan _2 15:04 MST")
 	}
@@ -145,9 +152,12 @@ func (t QuarantineTarget) Shown(view *identity.View) string {
 	return t.String()
 }
 
-// Sentence returns a [QuarantineOrder.Reason] with the name of the target as its subject.
-func (t QuarantineTarget) Sentence(view *identity.View, reason string) string {
-	return t.Shown(view) + strings.TrimPrefix(reason, "it")
+// Sentence describes the set of a quarantine, with the name of the target as its subject.
+func (t QuarantineTarget) Sentence(view *identity.View, set *policy.Set) string {
+	if predicate := QuarantinePredicate(set); predicate != "" {
+		return t.Shown(view) + " " + predicate
+	}
+	return t.Shown(view) + ": " + QuarantineReason(set) // a node of an earlier release reports only the reason
 }
 
 // Row returns the order for the API, without its workloads.
@@ -187,7 +197,7 @@ func (q *Ordered) Next(list []QuarantineOrder) *Ordered {
 		}
 		set := q.Sets()[o.QuarantineTarget]
 		if set == nil || QuarantineReason(set) != o.Reason() {
-			set, _ = QuarantineSet(o.Namespace, o.Reason()) // ParseQuarantineTarget has validated the namespace
+			set, _ = o.Set() // ParseQuarantineTarget has validated the namespace
 		}
 		next.sets[o.QuarantineTarget] = set
 	}
@@ -243,4 +253,10 @@ func QuarantineReason(set *policy.Set) string {
 		return ""
 	}
 	return set.Policies()[0].Spec.Reason
+}
+
+// QuarantinePredicate returns the reason of a quarantine's set without its subject, or "" if that is not known.
+func QuarantinePredicate(set *policy.Set) string {
+	list := set.Policies()
+	return list[len(list)-1].Annotations[predicateKey]
 }

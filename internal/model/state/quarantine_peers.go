@@ -164,7 +164,7 @@ func (s *State) refusing(c policy.Connection, dir policy.Direction, d policy.Sid
 		return d
 	}
 
-	why := WorkloadTarget(peers[0]).Sentence(s.View, QuarantineReason(s.knownQuarantine(end.Workload, peers[0])))
+	why := WorkloadTarget(peers[0]).Sentence(s.View, s.knownQuarantine(end.Workload, peers[0]))
 	return policy.SideDecision{
 		Isolated: d.Isolated, Policies: d.Policies, OnDeny: d.OnDeny,
 		Verdict: policy.Deny, Rule: RefusalRule, Reason: why, Note: why,

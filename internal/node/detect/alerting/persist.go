@@ -8,7 +8,6 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/alert"
 	"github.com/bulkhead-firewall/bulkhead/identity"
-	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/config"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/routine"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/store"
@@ -84,7 +83,7 @@ func (am *Manager) restoreResponses() {
 			continue
 		}
 		service, _ := identity.ParseService(r.Service)
-		if set, err := state.QuarantineSet(service.Namespace, quarantineReason(r.Alert, r.Until)); err == nil {
+		if set, err := quarantineSet(service.Namespace, r.Alert, r.Until); err == nil {
 			am.desired.Quarantine(r.Workload, set)
 		}
 	}

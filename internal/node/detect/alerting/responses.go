@@ -241,7 +241,7 @@ func (am *Manager) quarantineWorkload(ctx context.Context, r *activeResponse, w 
 	if preview {
 		return fmt.Sprintf("%s would reach nothing, and lose all clients but its %s", name, node), false, nil
 	}
-	set, err := state.QuarantineSet(w.Record().Namespace, quarantineReason(r.Alert, r.Until))
+	set, err := quarantineSet(w.Record().Namespace, r.Alert, r.Until)
 	if err != nil {
 		return "", false, err
 	}
@@ -258,9 +258,9 @@ func (am *Manager) nameOf(w dataplane.Workload) string {
 	return directory.WordsOf(am.index.View()).Choose(w.String(), w.Record().Name)
 }
 
-// quarantineReason returns the text for alerts and explanations.
-func quarantineReason(alert string, until time.Time) string {
-	return state.QuarantineOrder{Alert: alert, Until: until}.Reason()
+// quarantineSet returns the set of a quarantine for an alert.
+func quarantineSet(namespace, alert string, until time.Time) (*policy.Set, error) {
+	return state.QuarantineOrder{QuarantineTarget: state.QuarantineTarget{Namespace: namespace}, Alert: alert, Until: until}.Set()
 }
 
 // setQuarantine confines a workload to set, or releases it if set is nil.

@@ -64,7 +64,7 @@ func (h *Handler) isolate(r store.Workload) error {
 		h.desired.SetUnidentified(r.ID, nil)
 		return nil
 	}
-	set, err := state.UnidentifiedSet(r.Namespace, "it is isolated until "+r.AwaitsLabels+" reports its labels")
+	set, err := state.UnidentifiedSet(r.Namespace, r.AwaitsLabels)
 	h.desired.SetUnidentified(r.ID, set)
 	return err
 }

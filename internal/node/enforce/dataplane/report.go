@@ -39,6 +39,7 @@ func (dp *Manager) ActiveRules() state.Report {
 		}
 		if active.isolated {
 			rules.Quarantine = state.QuarantineReason(active.policies)
+			rules.Predicate = state.QuarantinePredicate(active.policies)
 			rules.AwaitsLabels = active.policies == now.Unidentified[w.id]
 			rules.NoResponse = now.Quarantines[w.id] == nil
 		}

@@ -100,7 +100,7 @@ func (q *Service) orderLines(service identity.Service) (out []string) {
 			continue
 		}
 
-		line := o.Sentence(s.View, o.Reason())
+		line := o.Shown(s.View) + " " + o.Predicate()
 		if o.Alert == "" {
 			line += "; " + command.Release(o.Shown(s.View)).String() + " ends that"
 		}
@@ -117,7 +117,7 @@ func (q *Service) responseLines(service identity.Service) (out []string) {
 	s := q.Desired.Snapshot()
 	for id, set := range s.Quarantines {
 		if w := s.View.Workload(id); w != nil && (service == identity.Service{} || w.Service == service) {
-			out = append(out, state.WorkloadTarget(w).Sentence(s.View, state.QuarantineReason(set)))
+			out = append(out, state.WorkloadTarget(w).Sentence(s.View, set))
 			out = append(out, q.faultLines(s.View, w)...)
 		}
 	}
