@@ -148,7 +148,7 @@ type Details struct {
 
 	BeginsIncident bool `json:"beginsIncident,omitempty"` // alerts of other clients have its ID too
 	ByNodeRule     bool `json:"byNodeRule,omitempty"`     // the built-in rule for the node allowed a call, so the advice does not deny it
-	Undeniable     bool `json:"undeniable,omitempty"`     // the command that lists it has found that "bulkhead deny" would be refused
+	Undeniable     bool `json:"undeniable,omitempty"`     // "bulkhead deny" would be refused, so the advice omits it; of several outside clients, that concerns the first
 
 	// the alert's own ID; set if ID is that of an incident that another service or an earlier alert started
 	ClientID string `json:"clientID,omitempty"`

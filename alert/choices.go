@@ -130,18 +130,28 @@ func (a *Alert) adviseDecisions() {
 	}
 }
 
-// WithdrawDenial removes the advice to deny from a delivered alert, whose reader has found that the command would be refused.
-func (a *Alert) WithdrawDenial() {
+// WithdrawDenials removes each advice to deny from a delivered alert if that command would be refused. isRefused gets the
+// part of the alert that the command selects.
+func (a *Alert) WithdrawDenials(isRefused func(part *Alert) bool) {
+	if a.Details == nil || !slices.ContainsFunc(a.Details.Advice, func(x advice.Advice) bool { return x.Purpose == advice.Deny }) {
+		return
+	}
 	d := a.Details
-	d.Undeniable = true
-	d.Advice = slices.DeleteFunc(d.Advice, func(x advice.Advice) bool { return x.Purpose == advice.Deny })
+	id := cmp.Or(d.ClientID, a.ID)
+	for i, subjects := range a.Choices() {
+		if part := a.Only(subjects...); !isRefused(&part) {
+			continue
+		}
+		shown := command.DenyAlert(id, a.shownSubjects(subjects)...).String()
+		d.Advice = slices.DeleteFunc(d.Advice, func(x advice.Advice) bool { return x.Command == shown })
+		d.Undeniable = d.Undeniable || i == 0
 
-	again := a.clone()
-	again.ID = cmp.Or(d.ClientID, a.ID)
-	deny := command.DenyAlert(again.ID, a.firstChoice()...).String()
-	if i := slices.Index(d.Commands, deny); i >= 0 { // the sentence has it too
-		d.Commands = slices.Delete(d.Commands, i, i+1)
-		a.Advice = again.forDelivery().Advice
+		if at := slices.Index(d.Commands, command.DenyAlert(id, subjects...).String()); at >= 0 { // the sentence has it too
+			d.Commands = slices.Delete(d.Commands, at, at+1)
+			again := *a
+			again.ID = id
+			a.Advice = again.forDelivery().Advice
+		}
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/directory"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/advice"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -133,7 +134,7 @@ func TestDenialSpeaksOfContainers(t *testing.T) {
 	}
 }
 
-func TestWithdrawDenial(t *testing.T) {
+func TestWithdrawDenials(t *testing.T) {
 	for _, servers := range [][]string{{"shop/db"}, {"shop/db", "shop/cart"}} {
 		var events []Alert
 		for _, server := range servers {
@@ -148,13 +149,37 @@ func TestWithdrawDenial(t *testing.T) {
 			t.Fatalf("got %q, %v; want advice to deny", a.Advice, err)
 		}
 
-		a.WithdrawDenial()
+		a.WithdrawDenials(func(*Alert) bool { return true })
 		if encoded, _ = json.Marshal(a); strings.Contains(string(encoded), "bulkhead deny") {
 			t.Errorf("the advice to deny is left in %s", encoded)
 		}
 		allowing, _, _ := strings.Cut(sent.Advice, "; if not")
-		if want := "a denial would not reliably block this traffic; " + allowing; a.Advice != want {
+		if want := "a denial would not reliably block it; " + allowing; a.Advice != want {
 			t.Errorf("got %q, want %q", a.Advice, want)
+		}
+	}
+}
+
+func TestWithdrawDenialsKeepsThoseOfOtherClients(t *testing.T) {
+	clients := []string{"192.0.2.7", "192.0.2.8"}
+	for i, refused := range clients {
+		var events []Alert
+		for _, client := range clients {
+			a := sample("world", "shop/db", 80)
+			a.Client = Party{Service: "world", Addr: netip.MustParseAddr(client)}
+			events = append(events, a)
+		}
+		a := newTestFolder().see(3*time.Second, events...)[0]
+		a.WithdrawDenials(func(part *Alert) bool { return part.Details.Edges[0].Clients.List()[0].String() == refused })
+
+		var denied []string
+		for _, x := range a.Details.Advice {
+			if x.Purpose == advice.Deny {
+				denied = append(denied, x.Calls[0].Client)
+			}
+		}
+		if !slices.Equal(denied, []string{clients[1-i]}) || strings.Contains(a.Advice, "bulkhead deny") != (i > 0) {
+			t.Errorf("without %s: got the denials of %q and the advice %q", refused, denied, a.Advice)
 		}
 	}
 }

@@ -17,6 +17,9 @@ type Sink interface {
 // Dispatcher delivers alerts to all sinks asynchronously, so Report and Send never block. It needs a goroutine that
 // calls Run.
 type Dispatcher struct {
+	// Revise edits the alerts that are due before the sinks receive them. It may be nil. Set it before Run.
+	Revise func([]Alert) []Alert
+
 	judge   *Judge
 	folder  *Folder
 	sinks   []Sink
@@ -168,6 +171,9 @@ func (d *Dispatcher) processQueue() {
 }
 
 func (d *Dispatcher) emit(list []Alert) {
+	if d.Revise != nil && len(list) > 0 {
+		list = d.Revise(list)
+	}
 	for _, a := range list {
 		d.sent.Add(1)
 		for _, s := range d.sinks {

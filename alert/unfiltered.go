@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/bulkhead-firewall/bulkhead/internal/directory"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/advice"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -43,7 +44,7 @@ func nodeCall(c *Case) Alert {
 // obstacle returns why "bulkhead deny" cannot stop the calls of an alert, or "".
 func (a *Alert) obstacle() string {
 	if a.Details.Undeniable {
-		return "a denial would not reliably block this traffic"
+		return advice.Undeniable
 	}
 	if !a.Details.ByNodeRule {
 		return ""

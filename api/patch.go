@@ -21,6 +21,8 @@ type PatchRequest struct {
 	Subjects []string  `json:"subjects,omitempty"` // only these parts of the alert, such as "shop/db:TCP/5432"
 	Until    time.Time `json:"until,omitzero"`     // when the permissions for Calls and Alert end
 
+	// Separately only tries each of Calls, without the edits for the others. The patch has no edits, and lists Failing.
+	Separately bool `json:"separately,omitempty"`
 	// Ahead writes the rules for Calls also at the ends that no policy isolates yet. That is the default, unless
 	// policies are signed, or the call passes already and was learned or is for a Folder.
 	Ahead bool `json:"ahead,omitempty"`
@@ -87,6 +89,8 @@ type Patch struct {
 	Edges    []Connection `json:"edges,omitempty"`    // the recorded or declared connections that the intent decides
 	Subjects []string     `json:"subjects,omitempty"` // the parts of the alert that the patch covers
 	Learn    []string     `json:"learn,omitempty"`    // the parts of the alert that need no rule, only a decision
+
+	Failing []Connection `json:"failing,omitempty"` // for a request with Separately: those of its Calls that meet an obstacle
 
 	Releases []QuarantinedWorkload `json:"releases,omitempty"` // whose quarantines end with the alert
 

@@ -12,6 +12,3 @@ func (env *Env) Everyday(cmd *cobra.Command, details string) *cobra.Command {
 	}
 	return cmd
 }
-
-// ShowsDetails reports whether the text of the command includes its details.
-func (env *Env) ShowsDetails() bool { return !env.brief }

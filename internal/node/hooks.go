@@ -76,8 +76,10 @@ func (n *Node) connectFlows(e env.Env) {
 		Rules: n.Dataplane.Confirmed, Open: n.Attach.OpenRecords, Identify: n.Observer.OpenCalls, HasElder: n.RemovedNodes.HasElder,
 	})
 	n.Setup.Connect(netsetup.Hooks{IsNew: n.Observer.IsNew, TeachesItself: n.Observer.TeachesItself})
-	n.Alerting.Connect(alerting.Hooks{ApplyJudged: n.Query.ApplyJudged, Sinks: []alert.Sink{n.Kubernetes}, StateSince: n.Cluster.StateSince})
-	n.Delivery.Connect(delivery.Hooks{Alerts: n.Alerts.List.List})
+	n.Alerting.Connect(alerting.Hooks{
+		ApplyJudged: n.Query.ApplyJudged, CheckDenials: n.Query.CheckDenials, Sinks: []alert.Sink{n.Kubernetes}, StateSince: n.Cluster.StateSince,
+	})
+	n.Delivery.Connect(delivery.Hooks{Alerts: func() []alert.Alert { return n.Query.CheckDenials(n.Alerts.List.List()) }})
 }
 
 // connectChanges sets the paths on which changes of policies, containers and the host reach the dataplane and the cluster.

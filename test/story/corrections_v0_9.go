@@ -20,7 +20,7 @@ var correctionsOfV09 = []*correction{
 	},
 	{
 		since: "v0.9.0", commands: "`alerts`",
-		result: "`alerts show`, and `alerts` for calls to DNS names, no longer advise a `deny` that would exit with 3. Such an alert has `details.undeniable`.",
+		result: "A listed or sent alert no longer advises a `deny` that would exit with 3. Such an alert has `details.undeniable`.",
 		explains: func(d difference) bool {
 			want, _ := d.texts()
 			lacksDeny := strings.HasSuffix(d.subject, ".details.commands[]") && d.got == nil && strings.Contains(want, "bulkhead deny ")

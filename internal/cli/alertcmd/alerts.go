@@ -128,10 +128,6 @@ To see one alert and what to do about it, run "bulkhead alerts show ID".`,
 			if a.Output == "name" {
 				return cli.PrintList(a.Env, all, all, alertID, nil)
 			}
-			hasAdvice := !a.PrintsText() || a.ShowsDetails()
-			if hasAdvice && !a.Watch { // that would repeat the checks every few seconds
-				a.checkDenials(cmd.Context(), all, callsName)
-			}
 			return cli.Render(a.Env, listOf(a.Platform(), all), PrintAlerts)
 		},
 	})

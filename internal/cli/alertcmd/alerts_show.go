@@ -26,7 +26,6 @@ func (a *app) alertShow() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			a.checkDenials(cmd.Context(), list, hasOneChoice)
 			if err := cli.Render(a.Env, a.incidentOf(cmd.Context(), list), PrintIncident); err != nil || save == "" {
 				return err
 			}

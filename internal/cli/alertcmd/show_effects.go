@@ -29,7 +29,7 @@ func (a *app) addEffects(ctx context.Context, al *ShownAlert) {
 	if len(callsOf(&al.Alert)) > 0 {
 		al.AlsoBlocks = a.otherBreaks(ctx, &al.Alert, subjects)
 	}
-	if i := slices.IndexFunc(al.Details.Advice, hasPurpose(advice.Deny)); i >= 0 {
+	if i := slices.IndexFunc(al.Details.Advice, hasPurpose(advice.Deny)); i >= 0 && !al.Details.Undeniable {
 		al.Details.Advice[i].MayBlock = callsOfRows(al.AlsoBlocks)
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -130,13 +131,17 @@ func (a *app) withdrawRefused(ctx context.Context, dir string) error {
 		return err
 	}
 
-	for i, c := range p.Calls {
+	var undeniable []api.Connection
+	if dir == "" {
+		undeniable, _ = patch.TryDenials(ctx, a.Patch, p.Calls)
+	}
+	for _, c := range p.Calls {
 		call := command.Call{Client: c.Client, Server: c.Server, Protocol: c.Protocol, Port: c.Port}.Shown(a.ShowService)
 		text := fmt.Sprintf("%s → %s %s", quote.Text(call.Client), quote.Text(call.Server), cli.PortOf(c.Protocol, c.Port))
 		switch {
 		case dir != "":
 			fmt.Fprintf(a.Out, "removing the rules for %s, which you refused\n", text)
-		case i < patch.MaxTriedDenials && a.isUndeniable(ctx, c):
+		case slices.Contains(undeniable, c):
 			a.Warn("an active policy would still allow a call that you refused: %s; the next protect removes its rule", text)
 		default:
 			a.Warn("an active policy would still allow a call that you refused; to remove it: %s", command.Deny(call))
@@ -148,11 +153,6 @@ func (a *app) withdrawRefused(ctx context.Context, dir string) error {
 	paths, err := folder.Write(dir, p.Edits)
 	folder.PrintWritten(a.Out, paths)
 	return err
-}
-
-func (a *app) isUndeniable(ctx context.Context, c api.Connection) bool {
-	_, refused := patch.TryDenial(ctx, a.Patch, patch.About(c))
-	return refused
 }
 
 // outputGenerated prints or writes generated policies, and their tests if the options ask for them.

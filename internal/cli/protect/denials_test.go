@@ -178,7 +178,7 @@ func TestNoAdviceToDenyNameUnderTemporaryBlock(t *testing.T) {
 
 	s.apply("", nativePolicy("web", "podSelector: {matchLabels: {app: api}}, egress: [{ports: [{port: 443}]}]"))
 	out, err := s.execute("", strings.Fields("review refuse shop/api pay.example TCP/443 -o json"))
-	if err != nil || !strings.Contains(out, `"obstacle": "denying only this call`) {
+	if err != nil || !strings.Contains(out, `"obstacle": "a denial would not`) {
 		t.Errorf("the refusal as JSON: got %s, %v; want its obstacle", out, err)
 	}
 }

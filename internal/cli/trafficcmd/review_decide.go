@@ -3,6 +3,7 @@ package trafficcmd
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -11,6 +12,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/model/apirow"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/patch"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/rollout"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/advice"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 	"github.com/bulkhead-firewall/bulkhead/policy"
@@ -69,16 +71,24 @@ func (a *app) decide(decision, short string) *cobra.Command {
 
 // checkDenials sets the obstacle of each refused call that still passes, and for which "deny" would be refused.
 func (a *app) checkDenials(ctx context.Context, edges []api.HeldEdge) {
-	for i, e := range edges[:min(len(edges), patch.MaxTriedDenials)] {
-		if e.State == "accepted" || len(e.DeniedBy) > 0 {
-			continue
-		}
-		c := apirow.CallOf(e.Edge)
-		intent := patch.About(api.Connection{Client: c.Client, Server: c.Server, Protocol: c.Protocol, Port: c.Port})
-		if _, refused := patch.TryDenial(ctx, a.Patch, intent); refused {
-			edges[i].Obstacle = patch.Undeniable
+	var calls []api.Connection
+	for _, e := range edges {
+		if e.State != "accepted" && len(e.DeniedBy) == 0 {
+			calls = append(calls, namedCall(e))
 		}
 	}
+	refused, _ := patch.TryDenials(ctx, a.Patch, calls)
+	for i, e := range edges {
+		if slices.Contains(refused, namedCall(e)) {
+			edges[i].Obstacle = advice.Undeniable
+		}
+	}
+}
+
+// namedCall returns the call that the commands for an edge name.
+func namedCall(e api.HeldEdge) api.Connection {
+	c := apirow.CallOf(e.Edge)
+	return api.Connection{Client: c.Client, Server: c.Server, Protocol: c.Protocol, Port: c.Port}
 }
 
 // printNextStep names the step that puts a decision into effect, because a decision changes no verdict.

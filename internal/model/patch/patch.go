@@ -92,6 +92,9 @@ func New(s Source, r *api.PatchRequest) (*Builder, error) {
 	}
 	b.Writer = permit.New(o)
 
+	if r.Separately {
+		return b, nil
+	}
 	for _, named := range r.Calls {
 		if err := b.DecideNamed(named); err != nil {
 			return nil, err

@@ -13,88 +13,89 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// denialCheck is the result of trying the denial of a call.
-type denialCheck struct {
-	fails     bool   // "deny" would report an obstacle
-	refusable bool   // the review has the call, and no refusal of it
-	remark    string // for the reason beside the advice
+// advised is a row or a blocker: its remedies, and the reason beside them.
+type advised struct {
+	*Remedies
+	reason *string
 }
 
-// denialChecks has the results so far, because each is a request to the daemon.
-type denialChecks map[advice.Call]denialCheck
-
-// checkDenials checks the denials that the blockers and rows of the report advise, the most prominent first. Of the rows that
-// are not shown, which a scan can make many, it checks only the calls to names. Policy denies the others already, so no
-// obstacle is left.
-func (r *Run) checkDenials(ctx context.Context) {
-	checked := denialChecks{}
-	for _, s := range r.Report.Services {
-		for _, list := range [][]Blocker{s.Blockers, s.Narrowing} {
-			for i := range list {
-				list[i].Reason += r.checkDenial(ctx, checked, &list[i].Remedies)
-			}
-		}
+func advisedIn(blockers []Blocker) (out []advised) {
+	for i := range blockers {
+		out = append(out, advised{&blockers[i].Remedies, &blockers[i].Reason})
 	}
-
-	var hidden []*Denial
-	shown := FirstDenials(r.Report.Denials)
-	for i := range r.Report.Denials {
-		switch d := &r.Report.Denials[i]; {
-		case slices.ContainsFunc(shown, func(o Denial) bool { return SameEdge(o.Edge, d.Edge) }):
-			d.Reason += r.checkDenial(ctx, checked, &d.Remedies)
-		case slices.Contains(d.Names, d.Server):
-			hidden = append(hidden, d)
-		}
-	}
-	for _, d := range hidden {
-		d.Reason += r.checkDenial(ctx, checked, &d.Remedies)
-	}
+	return out
 }
 
-// checkDenial tries the denial among some remedies, if there is one, and returns a remark about it. A denial that would fail
-// is replaced by a refusal in the review, which needs no rule and also ends the wait for a decision.
-func (r *Run) checkDenial(ctx context.Context, checked denialChecks, x *Remedies) string {
+// denial returns the index and the call of the advice to deny, or -1.
+func (x advised) denial() (int, api.Connection) {
 	i := slices.IndexFunc(x.Advice, func(a advice.Advice) bool { return a.Purpose == advice.Deny })
 	if i < 0 {
-		return ""
+		return i, api.Connection{}
 	}
-	call := x.Advice[i].Calls[0]
-	e := api.Edge{Client: call.Client, Server: call.Server, Protocol: call.Protocol, Port: call.Port}
-	result, done := checked[call]
-	if !done {
-		if len(checked) < patch.MaxTriedDenials {
-			result = r.tryDenial(ctx, e)
-		}
-		if !result.fails {
-			result.remark = r.sideEffects(ctx, e)
-		}
-		checked[call] = result
-	}
+	c := x.Advice[i].Calls[0]
+	return i, api.Connection{Client: c.Client, Server: c.Server, Protocol: c.Protocol, Port: c.Port}
+}
 
-	if result.fails {
+// checkDenials checks the denials that the blockers and rows of the report advise. Of the rows that are not shown, which a
+// scan can make many, it checks only the calls to names. Policy denies the others already, so no obstacle is left.
+func (r *Run) checkDenials(ctx context.Context) {
+	var list []advised
+	for _, s := range r.Report.Services {
+		list = append(list, slices.Concat(advisedIn(s.Blockers), advisedIn(s.Narrowing))...)
+	}
+	shown := FirstDenials(r.Report.Denials)
+	for i := range r.Report.Denials {
+		d := &r.Report.Denials[i]
+		if slices.Contains(d.Names, d.Server) || slices.ContainsFunc(shown, func(o Denial) bool { return SameEdge(o.Edge, d.Edge) }) {
+			list = append(list, advised{&d.Remedies, &d.Reason})
+		}
+	}
+	r.checkAdvised(ctx, list)
+}
+
+// checkAdvised tries the denials in a list, and adds a remark about each to its reason. A denial that would fail is replaced
+// by a refusal in the review, which needs no rule and also ends the wait for a decision.
+func (r *Run) checkAdvised(ctx context.Context, list []advised) {
+	var calls []api.Connection
+	for _, x := range list {
+		if i, c := x.denial(); i >= 0 && !slices.Contains(calls, c) {
+			calls = append(calls, c)
+		}
+	}
+	refused, recorded := patch.TryDenials(ctx, r.requestPatch, calls)
+
+	effects := map[api.Connection]string{}
+	for _, c := range calls {
+		if !slices.Contains(refused, c) {
+			effects[c] = r.sideEffects(ctx, edgeOf(c))
+		}
+	}
+	for _, x := range list {
+		i, c := x.denial()
+		if !slices.Contains(refused, c) {
+			*x.reason += effects[c]
+			continue
+		}
+		*x.reason += "; " + advice.Undeniable
 		var instead Remedies
-		if result.refusable {
-			instead = remedies(r.refuse(e))
+		if slices.Contains(recorded, c) && !r.Facts.isRefused(edgeOf(c)) {
+			*x.reason += ", but a refusal keeps it out of generated policies"
+			instead = remedies(r.refuse(edgeOf(c)))
 		}
 		x.Commands = slices.Concat(x.Commands[:i], instead.Commands, x.Commands[i+1:])
 		x.Advice = slices.Concat(x.Advice[:i], instead.Advice, x.Advice[i+1:])
 	}
-	return result.remark
 }
 
 // Rejecting returns the commands that reject some calls, for advice in a sentence. Like a checked remedy, each is a denial or
 // else a refusal in the review. It is the zero value if neither would work.
 func (r *Run) Rejecting(ctx context.Context, calls ...api.Connection) []Suggestion {
+	refused, recorded := patch.TryDenials(ctx, r.requestPatch, calls)
 	out := make([]Suggestion, len(calls))
 	for i, c := range calls {
-		e := api.Edge{Client: c.Client, Server: c.Server, Protocol: c.Protocol, Port: c.Port}
-		var result denialCheck
-		if i < patch.MaxTriedDenials {
-			result = r.tryDenial(ctx, e)
-		}
-		if !result.fails {
+		if e := edgeOf(c); !slices.Contains(refused, c) {
 			out[i] = r.deny(e)
-		} else if result.refusable && r.Facts.isInReview(e) {
+		} else if slices.Contains(recorded, c) && !r.Facts.isRefused(e) && r.Facts.isInReview(e) {
 			out[i] = r.refuse(e)
 		}
 	}
@@ -111,22 +112,11 @@ func (f *Facts) isInReview(e api.Edge) bool {
 	})
 }
 
-// tryDenial checks whether "deny" would work for a call and, if not, whether a refusal would.
-func (r *Run) tryDenial(ctx context.Context, e api.Edge) denialCheck {
-	p, refused := patch.TryDenial(ctx, r.requestPatch, patch.About(connectionOf(e)))
-	if !refused {
-		return denialCheck{}
-	}
-
-	review := r.Facts.Review
-	isRefused := slices.ContainsFunc(slices.Concat(review.Held, review.Alerted, review.Denied), func(h api.HeldEdge) bool {
+// isRefused reports whether the review has a refusal of a call.
+func (f *Facts) isRefused(e api.Edge) bool {
+	return slices.ContainsFunc(slices.Concat(f.Review.Held, f.Review.Alerted, f.Review.Denied), func(h api.HeldEdge) bool {
 		return h.Decided != nil && h.State != StateAccepted && SameEdge(byName(h).Edge, e)
 	})
-	result := denialCheck{fails: true, remark: "; " + patch.Undeniable}
-	if result.refusable = !isRefused && slices.Contains(p.Edges, connectionOf(e)); result.refusable {
-		result.remark += ", but a refusal keeps it out of generated policies"
-	}
-	return result
 }
 
 // requestPatch is a [patch.Requester] for the active policies or the output directory.
@@ -136,6 +126,10 @@ func (r *Run) requestPatch(ctx context.Context, intent api.PatchRequest) (api.Pa
 
 func connectionOf(e api.Edge) api.Connection {
 	return api.Connection{Client: e.Client, Server: e.Server, Protocol: e.Protocol, Port: e.Port}
+}
+
+func edgeOf(c api.Connection) api.Edge {
+	return api.Edge{Client: c.Client, Server: c.Server, Protocol: c.Protocol, Port: c.Port}
 }
 
 // sideEffects describes the other observed calls that the denial of one would stop, or returns "". An address may have

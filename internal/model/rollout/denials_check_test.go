@@ -11,10 +11,11 @@ import (
 type undeniableNames struct{ Advisor }
 
 func (undeniableNames) Patch(_ context.Context, intent api.PatchRequest, _ string) (api.Patch, error) {
-	c := intent.Calls[0].Connection
-	p := api.Patch{Edges: []api.Connection{c}}
-	if c.Server != "shop/db" {
-		p.Obstacles = []string{"a Deny rule cannot have a DNS name"}
+	var p api.Patch
+	for _, c := range intent.Calls {
+		if c.Server != "shop/db" {
+			p.Failing, p.Edges = append(p.Failing, c.Connection), append(p.Edges, c.Connection)
+		}
 	}
 	return p, nil
 }

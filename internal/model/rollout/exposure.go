@@ -8,7 +8,6 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/exposure"
-	"github.com/bulkhead-firewall/bulkhead/internal/model/patch"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/advice"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/terminal"
@@ -81,7 +80,7 @@ func (r *Run) NoteExposure(ctx context.Context) {
 
 // noteRefused notes that a policy allows a refused call, with the command that removes it or the reason why none can.
 func (r *Run) noteRefused(ctx context.Context, key policy.Key, c api.Connection) {
-	if p, refused := patch.TryDenial(ctx, r.requestPatch, patch.About(c)); refused {
+	if p, err := r.requestPatch(ctx, api.PatchRequest{Deny: true, Calls: []api.Call{{Connection: c}}}); err == nil && len(p.Obstacles) > 0 {
 		r.Report.quoteCommands(&p)
 		r.Report.Notef("you denied a call, but %s", terminal.Message(p.Obstacles[0]))
 		return

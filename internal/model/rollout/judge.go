@@ -123,10 +123,10 @@ func (r *Run) Admit(ctx context.Context, step *Step, p api.Preview) (plan Plan) 
 	if step.admitted {
 		return plan
 	}
-	held, checked := r.judge(ctx, step, p), denialChecks{}
+	held := r.judge(ctx, step, p)
 	for _, service := range slices.Sorted(maps.Keys(held)) {
+		r.checkAdvised(ctx, advisedIn(held[service]))
 		for _, b := range held[service] {
-			b.Reason += r.checkDenial(ctx, checked, &b.Remedies)
 			format, args := "%s", []any{b.Sentence()}
 			for i, a := range b.Advice {
 				format += []string{"; run: %s", "; or: %s"}[min(i, 1)]

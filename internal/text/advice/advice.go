@@ -4,6 +4,9 @@ package advice
 
 import "slices"
 
+// Undeniable explains why a result does not advise "deny" for a call.
+const Undeniable = "a denial would not reliably block it"
+
 // Advice is a command that does what its purpose states, and nothing else.
 type Advice struct {
 	Command string  `json:"command"` // one line for a shell, without placeholders

@@ -35,6 +35,7 @@ func (am *Manager) connectPipeline() {
 	sinks := append([]alert.Sink{&am.alertFollowers, am.sent, am.delivery}, am.hooks.Sinks...)
 	logError := func(err error) { am.log.Error("alert not written", "err", err) }
 	am.alerts.Dispatcher = alert.NewDispatcher(classifier, am.alerts.List, logError, sinks...)
+	am.alerts.Revise = am.hooks.CheckDenials
 }
 
 // Report queues a connection for classification, naming the policy change that began to deny it, if any.

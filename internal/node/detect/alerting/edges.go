@@ -159,14 +159,14 @@ func sameServer(learned *flow.Edge, e alert.Edge) bool {
 
 // WithAddresses returns edges whose servers are services or addresses. That of a held call can be a DNS name, which gives
 // an edge for each address that the client has called. Any other edge is returned as it is.
-func (am *Manager) WithAddresses(a *alert.Alert, e alert.Edge) (out []alert.Edge) {
+func WithAddresses(known []flow.Edge, a *alert.Alert, e alert.Edge) (out []alert.Edge) {
 	_, serviceErr := identity.ParseService(e.Server)
 	_, addrErr := netip.ParseAddr(e.Server)
 	if serviceErr == nil || addrErr == nil {
 		return []alert.Edge{e}
 	}
 
-	learned := edgeOfAlert(am.observer.AllEdges().Edges(), a, e)
+	learned := edgeOfAlert(known, a, e)
 	if learned == nil || learned.Server.Kind != identity.World || learned.Server.Name != e.Server || len(learned.Addrs.Items) == 0 {
 		return []alert.Edge{e}
 	}

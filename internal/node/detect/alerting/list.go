@@ -30,7 +30,7 @@ func (am *Manager) alertsOf(kind string, limit int) []alert.Alert {
 
 // Alerts returns the retained alerts as JSON, newest last.
 func (am *Manager) Alerts(_ context.Context, kind string, limit int) ([]json.RawMessage, error) {
-	list := am.alertsOf(kind, limit)
+	list := am.hooks.CheckDenials(am.alertsOf(kind, limit))
 	out := make([]json.RawMessage, 0, len(list))
 	for _, a := range list {
 		raw, err := json.Marshal(a)
@@ -56,12 +56,16 @@ func (am *Manager) FollowAlerts(ctx context.Context, kind string, limit int, sen
 		if limit <= 0 {
 			return nil
 		}
-		return am.alertsOf(kind, limit)
+		return am.hooks.CheckDenials(am.alertsOf(kind, limit))
 	}
 	filter := kindFilter{kind: alert.Kind(kind), list: func() []alert.Alert { return am.alertsOf(kind, 0) }}
 	all := func(alert.Alert) bool { return true }
 	return am.alertFollowers.Follow(ctx, past, all, func(notification alert.Alert) error {
-		for _, a := range filter.parts(notification) {
+		parts := filter.parts(notification)
+		if kind != "" && notification.Kind != filter.kind { // they come from the list
+			parts = am.hooks.CheckDenials(parts)
+		}
+		for _, a := range parts {
 			raw, err := json.Marshal(a)
 			if err != nil {
 				return err

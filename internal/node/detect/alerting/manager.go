@@ -59,9 +59,10 @@ type Manager struct {
 
 // Hooks are the calls into components that import this package.
 type Hooks struct {
-	ApplyJudged desired.ApplyJudged
-	Sinks       []alert.Sink                // receive every alert, in addition to delivery
-	StateSince  func(node string) time.Time // when a member began with an empty state, by its own clock; zero if not known
+	ApplyJudged  desired.ApplyJudged
+	CheckDenials func([]alert.Alert) []alert.Alert // withdraws the advice to deny that would be refused
+	Sinks        []alert.Sink                      // receive every alert, in addition to delivery
+	StateSince   func(node string) time.Time       // when a member began with an empty state, by its own clock; zero if not known
 }
 
 // New creates the Manager. Call Connect before using it.

@@ -1,0 +1,53 @@
+package patch
+
+import (
+	"context"
+	"slices"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+)
+
+// callsPerRequest limits the duration of one request of [TryDenials].
+const callsPerRequest = 256
+
+// Fork returns a Builder for a trial, whose edits and obstacles do not reach b. It shares the indexes of b, which are costly.
+func (b *Builder) Fork() *Builder {
+	writer := *b.Writer
+	return &Builder{Writer: &writer, source: b.source, request: b.request, active: b.active}
+}
+
+// TrySeparately answers [api.PatchRequest.Separately], if that is set. check may be nil, or add obstacles to each trial.
+func (b *Builder) TrySeparately(check func(trial *Builder)) {
+	if !b.request.Separately {
+		return
+	}
+	for _, named := range b.request.Calls {
+		trial := b.Fork()
+		_ = trial.DecideNamed(named) // an unknown name is no obstacle, and must not end the other trials
+		if check != nil {
+			check(trial)
+		}
+		if len(trial.Patch.Obstacles) > 0 {
+			b.Patch.Failing = append(b.Patch.Failing, named.Connection)
+			b.Cover(slices.Concat(trial.decided, trial.covered)...)
+		}
+	}
+}
+
+// Requester returns the patch for an intent.
+type Requester func(context.Context, api.PatchRequest) (api.Patch, error)
+
+// TryDenials returns the calls for which "deny" would be refused, and which a result must therefore not advise. recorded has
+// those that a review can refuse instead. If a request fails, its calls are omitted, and the command reports why.
+func TryDenials(ctx context.Context, request Requester, calls []api.Connection) (refused, recorded []api.Connection) {
+	for chunk := range slices.Chunk(calls, callsPerRequest) {
+		intent := api.PatchRequest{Deny: true, Separately: true}
+		for _, c := range chunk {
+			intent.Calls = append(intent.Calls, api.Call{Connection: c})
+		}
+		if p, err := request(ctx, intent); err == nil {
+			refused, recorded = append(refused, p.Failing...), append(recorded, p.Edges...)
+		}
+	}
+	return refused, recorded
+}
