@@ -175,6 +175,18 @@ func TestClosingTheNodeWaitsForClientsOfProbes(t *testing.T) {
 func TestDenialForTheNodeIsAdvisedOnceItWorks(t *testing.T) {
 	s := newScrapedShop(t)
 	s.dial(nodeQuery)
-	s.protect("", "--close-node --yes", "node → shop/db TCP/5432 was not learned", "!bulkhead deny")
+	s.protect("", "--close-node --yes", "node → shop/db TCP/5432 was not learned", "bulkhead allow node shop/db TCP/5432", "!bulkhead deny")
 	s.protect("", "--close-node --yes", "bulkhead deny node shop/db TCP/5432")
+}
+
+func TestAllowOfTheFirstRunLetsTheNextCloseTheNode(t *testing.T) {
+	s := newScrapedShop(t)
+	s.dial(nodeQuery)
+	const allow = "allow node shop/db TCP/5432"
+	s.protect("", "--close-node", "to allow it: bulkhead "+allow)
+	s.command(allow) // the shadow is not stored yet
+	s.protect("", "--close-node --yes", "!was not learned")
+	s.protect("", "--close-node --yes", finished)
+	s.expect(true, nodeQuery, scrape)
+	s.expect(false, call{ownNode, "shop/db", 22})
 }

@@ -194,10 +194,10 @@ func (r *Run) describeClosing(step *Step, x api.NodeClosing) {
 		}
 		step.Scope = append(step.Scope, line)
 	}
-	if step.Action == TryNode { // it names no commands, because "deny" is refused until the shadow is stored
+	if step.Action == TryNode { // it does not advise "deny", which is refused until the shadow is stored
 		for _, c := range x.Undecided {
-			step.Risks = append(step.Risks, fmt.Sprintf("%s → %s %s/%d was not learned, so the next run waits until you allow or deny it",
-				words.Node(), name, c.Protocol, c.Port))
+			step.Risks = append(step.Risks, r.risk(Sayf("%s → %s %s/%d was not learned, so the next run waits until you allow or deny it; to allow it: %s",
+				words.Node(), name, c.Protocol, c.Port, r.allow(edgeOf(c)).unlisted())))
 		}
 	}
 
