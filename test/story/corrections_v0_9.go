@@ -235,7 +235,8 @@ var correctionsOfV09 = []*correction{
 	{
 		since: "v0.9.0", commands: "`protect`",
 		result: "The run that first tries a service's policy does not enforce it. Run `protect` again. " +
-			"That includes a service with NetworkPolicies that only inherits the mode `alert`, which then becomes its own mode.",
+			"That includes a service with NetworkPolicies that only inherits the mode `alert`, which then becomes its own mode. " +
+			"A team and `--out` cannot set that mode, and enforce such a service unless they try another policy.",
 		leaves: otherVerdicts,
 		explains: func(d difference) bool {
 			tries := d.in("protect") && len(d.current.servicesOf("alert", "shadow", "try-narrow")) > 0
