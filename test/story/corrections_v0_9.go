@@ -20,7 +20,7 @@ var correctionsOfV09 = []*correction{
 	},
 	{
 		since: "v0.9.0", commands: "`alerts`",
-		result: "`alerts show`, and `alerts` for calls to DNS names, no longer advise a `deny` that would exit with 3. Such an alert has `details.undeniable`.",
+		result: "A listed or sent alert no longer advises a `deny` that would exit with 3. Such an alert has `details.undeniable`.",
 		explains: func(d difference) bool {
 			want, _ := d.texts()
 			lacksDeny := strings.HasSuffix(d.subject, ".details.commands[]") && d.got == nil && strings.Contains(want, "bulkhead deny ")
@@ -234,7 +234,8 @@ var correctionsOfV09 = []*correction{
 	{
 		since: "v0.9.0", commands: "`protect`",
 		result: "The run that first tries a service's policy does not enforce it. Run `protect` again. " +
-			"That includes a service with NetworkPolicies that only inherits the mode `alert`, which then becomes its own mode.",
+			"That includes a service with NetworkPolicies that only inherits the mode `alert`, which then becomes its own mode. " +
+			"A team and `--out` cannot set that mode, and enforce such a service unless they try another policy.",
 		leaves: otherVerdicts,
 		explains: func(d difference) bool {
 			tries := d.in("protect") && len(d.current.servicesOf("alert", "shadow", "try-narrow")) > 0
