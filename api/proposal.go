@@ -89,6 +89,8 @@ type Question struct {
 	Required  bool         `json:"required,omitempty"` // no choice is a safe default
 	Answer    string       `json:"answer,omitempty"`   // the choice of the request or of an active policy
 	Assumed   string       `json:"assumed,omitempty"`  // the choice that applies without an answer, because the evidence is clear
+
+	Forwarded []string `json:"forwarded,omitempty"` // the services that call a published port through a node, and can arrive with its address
 }
 
 // Choice is one possible answer to a question.

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -93,6 +94,21 @@ func (s *suggester) mayBeForwarded(e *Edge) bool {
 	return e.Client.Kind == identity.Pod && slices.ContainsFunc(e.VIPs.Items, func(vip Seen[Dialled]) bool {
 		return s.external[vip.What.Key] || s.isNodePort(vip.What.Key)
 	})
+}
+
+// forwardedServices returns the services that call a port through a node. edges are the evidence of its question.
+func (s *suggester) forwardedServices(port servicePort, edges []*Edge) (names []string) {
+	for _, e := range edges {
+		if e.Client.Kind == identity.Pod {
+			names = append(names, e.Client.String())
+		}
+	}
+	for _, n := range s.callers[port.service] {
+		if slices.Contains(n.ports, port.ports) {
+			names = append(names, n.peer.String())
+		}
+	}
+	return ordered.Union(names)
 }
 
 // isOwnNodeCall reports whether the server's own node called it through a Service. Such a call needs a rule, because it

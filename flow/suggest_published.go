@@ -85,6 +85,7 @@ func (s *suggester) publishedPort(svc identity.Service, p ports, span portRange,
 		// Whether a client keeps its address depends on the node of the pod, so a list of addresses cannot be offered.
 		q.text += " Nodes forward its clients under their own address; to admit single addresses, set externalTrafficPolicy: Local."
 		outside.needs = append(outside.needs, need{peer: anyNode, ports: []ports{p}, reason: public})
+		q.forwarded = s.forwardedServices(servicePort{svc, p}, edges)
 		nobody.effect = "nobody through a node port or load balancer, not even these"
 		q.choices = []choice{outside, nobody}
 	case clients.more:

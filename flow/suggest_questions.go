@@ -40,6 +40,7 @@ type question struct {
 
 	published string   // see api.Question.Ports
 	clients   []string // see api.Question
+	forwarded []string // see api.Question
 
 	meanwhile []need // further rules while it is unanswered
 
@@ -178,6 +179,7 @@ func (q *question) row(svc identity.Service) api.Question {
 		Evidence:  connections(q.edges),
 		Ports:     q.published,
 		Clients:   q.clients,
+		Forwarded: q.forwarded,
 		Networks:  q.networks,
 		Required:  q.required,
 		Answer:    q.answer,

@@ -120,3 +120,65 @@ func TestRescheduling(t *testing.T) {
 		})
 	}
 }
+
+// TestNobodyKeepsForwardedPods verifies that an answer about outside clients does not block a pod that arrives with a node's address.
+func TestNobodyKeepsForwardedPods(t *testing.T) {
+	roottest.Need(t)
+	const visitor = "203.0.113.9"
+	for name, tt := range map[string]struct{ client, server string }{
+		"at its own node": {"shop/near", "shop/site"},
+		"at another node": {"shop/far", "node:n1"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := placed(t, "21112211", "learn", "")
+			if !s.reaches(tt.client+"-1", "n1:30080") || !s.reaches(visitor, "n2:30081") {
+				t.Fatal("a call fails without policies")
+			}
+			for _, edge := range [][2]string{{tt.client, tt.server}, {"node:n1", "shop/site"}, {"node:n2", "shop/admin"}} {
+				s.await(`bulkhead graph -o json | tr -d ' \n'`, fmt.Sprintf(`"client":%q,"server":%q`, edge[0], edge[1]))
+			}
+
+			const site, admin = "bulkhead protect shop/site --accept traffic,start --yes", "bulkhead protect shop/admin --accept traffic,start --yes"
+			s.run(4, admin+" --answer published:shop/admin:TCP/80=nobody")
+			s.run(0, admin)
+			if s.reaches(visitor, "n2:30081") {
+				t.Error("a port that only outside clients call is still open")
+			}
+
+			s.run(4, site, "nobody can also block "+tt.client)
+			s.run(4, site+" --answer published:shop/site:TCP/80=nobody")
+			out := s.run(4, site, "forwarded it for "+tt.client)
+			if !s.reaches(tt.client+"-1", "n1:30080") {
+				t.Fatal("the pod's call is blocked")
+			}
+
+			for _, m := range regexp.MustCompile(`or: +(bulkhead .*)`).FindAllStringSubmatch(out, -1) {
+				s.run(0, m[1])
+			}
+			s.run(0, site)
+			if s.reaches(visitor, "n1:30080") {
+				t.Error("the port is still open after the decision")
+			}
+		})
+	}
+}
+
+// TestNobodyKeepsPodsOfMissingNode is like TestNobodyKeepsForwardedPods for a call that no daemon has seen at its client.
+func TestNobodyKeepsPodsOfMissingNode(t *testing.T) {
+	roottest.Need(t)
+	s := placed(t, "21112211", "learn", "")
+	if err := s.KillDaemon("n2"); err != nil {
+		t.Fatal(err)
+	}
+	if !s.reaches("shop/far-1", "n2:30081") {
+		t.Fatal("the call fails without policies")
+	}
+	s.await(`bulkhead graph -o json | tr -d ' \n'`, `"client":"node:n2","server":"shop/admin"`)
+
+	const protect = "bulkhead protect shop/admin --accept traffic,start --yes"
+	s.run(4, protect+" --answer published:shop/admin:TCP/80=nobody")
+	s.run(4, protect, "whose daemon does not answer")
+	if !s.reaches("shop/far-1", "n2:30081") {
+		t.Error("the pod's call is blocked")
+	}
+}

@@ -9,6 +9,10 @@ import (
 var correctionsOfV09 = []*correction{
 	{
 		since: "v0.9.0", commands: "`protect`",
+		result: "After the answer `nobody` for a node port, a service waits if enforcing it could block a pod that calls that port.",
+	},
+	{
+		since: "v0.9.0", commands: "`protect`",
 		result: "If the answer `narrow` or `remove` leads to an answer that revises a policy, the same run begins the narrowing, " +
 			"unless it also writes the first policy of another service that the answer concerns.",
 		leaves: otherVerdicts,

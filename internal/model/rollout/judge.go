@@ -91,7 +91,7 @@ func (r *Run) judge(ctx context.Context, step *Step, p api.Preview) (held map[st
 	unintended := r.Unintended(ctx, step, p)
 	for _, c := range unintended {
 		for _, service := range r.causing(step, c) {
-			b, list := r.blockerFor(step, &p, service, c), held
+			b, list := r.blockerFor(ctx, step, &p, service, c), held
 			if accepts(r.Opts.Accept, b.Risk, service) {
 				list = accepted
 			}

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/proposal"
 )
@@ -159,11 +160,30 @@ func (r *Run) AnswerAll(questions []api.Question) string {
 // decidedAgainst reports whether the user has answered that an edge should be denied, so that no step needs to keep it.
 func (r *Run) decidedAgainst(ctx context.Context, e api.Edge) bool {
 	// An answer can deny only outside clients.
-	if isService := strings.Contains(e.Client, "/"); isService || !r.Opts.Selects(e.Server) {
+	if isService := strings.Contains(e.Client, "/"); isService || !r.Opts.Selects(e.Server) || r.hiddenClient(ctx, e) != "" {
 		return false
 	}
 	questions, _ := r.questionsOf(ctx, e.Server) // on an error there are no questions, so the edge counts as broken
 	return slices.ContainsFunc(questions, func(q api.Question) bool { return denies(q) && decidesClient(q, e) })
+}
+
+// hiddenClient describes the workloads that may have made a call from a node to a published port, or returns "".
+func (r *Run) hiddenClient(ctx context.Context, e api.Edge) string {
+	node, isNode := identity.NodeName(e.Client)
+	if !isNode || !r.Opts.Selects(e.Server) {
+		return ""
+	}
+	questions, _ := r.questionsOf(ctx, e.Server) // without questions, no answer excuses the call either
+	for _, q := range questions {
+		switch {
+		case q.Ports == "" || !decidesClient(q, e):
+		case len(q.Forwarded) > 0:
+			return List(r.Facts.Words.Names(q.Forwarded))
+		case slices.ContainsFunc(r.Facts.Graph.Missing, func(m api.MissingNode) bool { return m.Node == node }):
+			return "a pod on that node, whose daemon does not answer"
+		}
+	}
+	return ""
 }
 
 // decidesClient reports whether a question decides about the outside client of an edge. One about unidentified clients decides

@@ -2,6 +2,7 @@ package rollout
 
 import (
 	"cmp"
+	"context"
 	"slices"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
@@ -13,7 +14,7 @@ import (
 )
 
 // blockerFor returns the reason and the remedies for a consequence in the preview of a step that holds back a service.
-func (r *Run) blockerFor(step *Step, p *api.Preview, service string, c api.Consequence) Blocker {
+func (r *Run) blockerFor(ctx context.Context, step *Step, p *api.Preview, service string, c api.Consequence) Blocker {
 	f := r.Facts
 	would := impact.Describe(c, f.Words.End)
 	b := Blocker{Reason: "the change would also " + would}
@@ -22,6 +23,9 @@ func (r *Run) blockerFor(step *Step, p *api.Preview, service string, c api.Conse
 	case breaks:
 		if step.Action == Narrow {
 			c.Cause = "only the wider rules allow it"
+		}
+		if client := r.hiddenClient(ctx, *c.Call); client != "" {
+			c.Cause += "; the node may have forwarded it for " + client
 		}
 		return Blocker{Risk: RiskBreaks, Reason: "the change would " + would + ": " + c.Cause, Remedies: r.breakRemedies(step, p, *c.Call), Edge: *c.Call}
 	case breaksPlanned:
