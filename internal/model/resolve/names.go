@@ -71,8 +71,11 @@ func All(services *directory.Directory, name string) ([]identity.Peer, error) {
 func Servers(services *directory.Directory, name string, port uint16) ([]identity.Peer, error) {
 	view := services.View()
 	front := frontPeers(view, name)
+	if front == nil { // Find is costly for an address, because it looks for similar names
+		return All(services, name)
+	}
 	m, err := services.Find(name)
-	if front == nil || err != nil || m.By == directory.ByWorkload || (m.By == directory.ByName && m.Services[0].Life == directory.Running) {
+	if err != nil || m.By == directory.ByWorkload || (m.By == directory.ByName && m.Services[0].Life == directory.Running) {
 		return All(services, name)
 	}
 
