@@ -157,12 +157,17 @@ func sameServer(learned *flow.Edge, e alert.Edge) bool {
 	return learned.Server.Kind == identity.World && slices.ContainsFunc(learned.Addrs.Items, isServerAddr)
 }
 
+// IsHeldName reports whether the server of an edge may be the DNS name of a held call: it is no service and no address.
+func IsHeldName(e alert.Edge) bool {
+	_, serviceErr := identity.ParseService(e.Server)
+	_, addrErr := netip.ParseAddr(e.Server)
+	return serviceErr != nil && addrErr != nil
+}
+
 // WithAddresses returns edges whose servers are services or addresses. That of a held call can be a DNS name, which gives
 // an edge for each address that the client has called. Any other edge is returned as it is.
 func WithAddresses(known []flow.Edge, a *alert.Alert, e alert.Edge) (out []alert.Edge) {
-	_, serviceErr := identity.ParseService(e.Server)
-	_, addrErr := netip.ParseAddr(e.Server)
-	if serviceErr == nil || addrErr == nil {
+	if !IsHeldName(e) {
 		return []alert.Edge{e}
 	}
 

@@ -6,6 +6,7 @@ package learned
 import (
 	"errors"
 	"log/slog"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -106,10 +107,30 @@ func (s *Store) merged(holds *holdChanges) *flow.Graph {
 	if len(remote)+s.archive.Len() == 0 {
 		return s.Graph
 	}
+	return s.combine(holds, s.Graph.Edges(), remote, s.archive.Edges())
+}
+
+// CallsToHosts returns those of AllEdges whose server is an outside host with one of some names. It combines only those,
+// so it is much cheaper.
+func (s *Store) CallsToHosts(isNamed func(string) bool) []flow.Edge {
+	hasName := func(name flow.Seen[flow.DNSName]) bool { return isNamed(string(name.What)) }
+	only := func(edges []flow.Edge) (out []flow.Edge) {
+		for i := range edges {
+			e := &edges[i]
+			if e.Server.Kind == identity.World && (isNamed(e.Server.Name) || slices.ContainsFunc(e.Names.Items, hasName)) {
+				out = append(out, *e)
+			}
+		}
+		return out
+	}
+	return s.combine(s.holds.Load(), only(s.Graph.Edges()), only(s.o.Remote()), only(s.archive.Edges())).Edges()
+}
+
+func (s *Store) combine(holds *holdChanges, local, remote, archived []flow.Edge) *flow.Graph {
 	g := flow.NewGraph(ClusterLimits)
-	g.Restore(s.Graph.Edges())
+	g.Restore(local)
 	g.Restore(holds.applyTo(s.attributed(remote)))
-	g.Import(holds.applyTo(s.attributed(s.archive.Edges())))
+	g.Import(holds.applyTo(s.attributed(archived)))
 	return g
 }
 

@@ -1,9 +1,10 @@
 package query
 
 import (
-	"slices"
-	"strings"
+	"cmp"
 	"sync"
+
+	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/bulkhead-firewall/bulkhead/alert"
 	"github.com/bulkhead-firewall/bulkhead/api"
@@ -19,9 +20,7 @@ func (q *Service) CheckDenials(list []alert.Alert) []alert.Alert {
 	var known []flow.Edge
 	builder := sync.OnceValue(func() *patch.Builder { // most notifications and lists need none
 		source := q.patchSource()
-		if slices.ContainsFunc(list, callsOutside) { // combining the edges is costly, and only names need them
-			known = q.Observer.AllEdges().Edges()
-		}
+		known = q.callsToNames(list)
 		source.Edges, source.Resolutions = known, q.Dataplane.Resolutions
 		b, _ := patch.New(source, r) // an empty request is valid
 		return b
@@ -42,7 +41,19 @@ func (q *Service) CheckDenials(list []alert.Alert) []alert.Alert {
 	return list
 }
 
-// callsOutside reports whether an alert has a call whose server is not a service.
-func callsOutside(a alert.Alert) bool {
-	return slices.ContainsFunc(alerting.EdgesOf(&a), func(e alert.Edge) bool { return !strings.Contains(e.Server, "/") })
+// callsToNames returns the recorded calls to the DNS names in some alerts. No other edge can make the denial of an alert
+// fail, and combining all of them is costly.
+func (q *Service) callsToNames(list []alert.Alert) []flow.Edge {
+	names := sets.New[string]()
+	for i := range list {
+		for _, e := range alerting.EdgesOf(&list[i]) {
+			if e.Name != "" || alerting.IsHeldName(e) {
+				names.Insert(cmp.Or(e.Name, e.Server))
+			}
+		}
+	}
+	if len(names) == 0 {
+		return nil
+	}
+	return q.Observer.CallsToHosts(names.Has)
 }

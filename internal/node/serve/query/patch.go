@@ -6,14 +6,12 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
-	"sync"
 	"time"
 
 	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/bulkhead-firewall/bulkhead/alert"
 	"github.com/bulkhead-firewall/bulkhead/api"
-	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/directory"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/patch"
@@ -153,7 +151,7 @@ func (q *Service) patchAlert(b *patch.Builder, r *api.PatchRequest, write func(.
 	}
 
 	found := false
-	known := sync.OnceValue(func() []flow.Edge { return q.Observer.AllEdges().Edges() })
+	known := q.callsToNames(list)
 	for i := range list {
 		a := &list[i]
 		b.Patch.Subjects = append(b.Patch.Subjects, a.Subjects()...)
@@ -166,7 +164,7 @@ func (q *Service) patchAlert(b *patch.Builder, r *api.PatchRequest, write func(.
 			if len(r.Subjects) == 0 && isDueToQuarantine(a, e) {
 				continue
 			}
-			for _, e := range alerting.WithAddresses(known(), a, e) {
+			for _, e := range alerting.WithAddresses(known, a, e) {
 				q.patchEdge(b, r, a, e, write)
 			}
 		}
