@@ -79,7 +79,7 @@ func (n *Node) connectFlows(e env.Env) {
 	n.Alerting.Connect(alerting.Hooks{
 		ApplyJudged: n.Query.ApplyJudged, CheckDenials: n.Query.CheckDenials, Sinks: []alert.Sink{n.Kubernetes}, StateSince: n.Cluster.StateSince,
 	})
-	n.Delivery.Connect(delivery.Hooks{Alerts: func() []alert.Alert { return n.Query.CheckDenials(n.Alerts.List.List()) }})
+	n.Delivery.Connect(delivery.Hooks{Alerts: n.Alerts.List.List, CheckDenials: n.Query.CheckDenials})
 }
 
 // connectChanges sets the paths on which changes of policies, containers and the host reach the dataplane and the cluster.

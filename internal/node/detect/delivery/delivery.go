@@ -37,7 +37,8 @@ type Sinks struct {
 
 // Hooks connect the sinks to the alert list.
 type Hooks struct {
-	Alerts func() []alert.Alert // returns the current alerts, for sinks that need them refreshed
+	Alerts       func() []alert.Alert              // returns the current alerts, for sinks that need them refreshed
+	CheckDenials func([]alert.Alert) []alert.Alert // withdraws the advice to deny that would be refused
 }
 
 // New creates the Sinks. Call Connect before using it.

@@ -98,9 +98,16 @@ func TestRefreshOnlyOwnAlerts(t *testing.T) {
 	own := alert.Alert{ID: "id-own-", Kind: alert.DeniedBy, Severity: alert.High, Last: time.Now(), Node: d.cfg.Node}
 	other := own
 	other.ID, other.Node = "id-other-", "another-node"
-	d.Connect(Hooks{Alerts: func() []alert.Alert { return []alert.Alert{own, other} }})
+	var checked atomic.Int64
+	d.Connect(Hooks{
+		Alerts:       func() []alert.Alert { return []alert.Alert{own, other} },
+		CheckDenials: func(list []alert.Alert) []alert.Alert { checked.Store(int64(len(list))); return list },
+	})
 	if d.Refresh(); <-got != own.ID {
 		t.Error("refreshed the alert of another node")
+	}
+	if got := checked.Load(); got != 1 {
+		t.Errorf("tried the denials of %d alerts, want 1", got)
 	}
 	d.awaitCounts(t, [3]uint64{}, func() bool { return strings.Contains(fmt.Sprint(d.Warnings()), "cannot be refreshed") })
 }

@@ -191,7 +191,7 @@ func (s *sender) refresh(ctx context.Context) {
 			list = append(list, a)
 		}
 	}
-	err := r.Refresh(ctx, list)
+	err := r.Refresh(ctx, s.d.hooks.CheckDenials(list))
 	if err == nil {
 		s.refreshErr.Store(nil)
 		return
