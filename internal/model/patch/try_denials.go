@@ -12,8 +12,7 @@ const callsPerRequest = 256
 
 // Fork returns a Builder for a trial, whose edits and obstacles do not reach b. It shares the indexes of b, which are costly.
 func (b *Builder) Fork() *Builder {
-	writer := *b.Writer
-	return &Builder{Writer: &writer, source: b.source, request: b.request, active: b.active}
+	return &Builder{Writer: b.Writer.Fork(), source: b.source, request: b.request, active: b.active}
 }
 
 // TrySeparately answers [api.PatchRequest.Separately], if that is set. check may be nil, or add obstacles to each trial.

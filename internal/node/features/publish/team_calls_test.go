@@ -324,3 +324,22 @@ func TestTeamIsToldWhatALiftLeaves(t *testing.T) {
 		}
 	}
 }
+
+func TestTeamTriesDenialsSeparately(t *testing.T) {
+	c := newCluster(t)
+	c.runShop()
+	c.publish()
+	calls := []api.Connection{
+		{Client: "shop/api-blue", Server: "shop/db", Protocol: "TCP", Port: 5432},
+		{Client: "billing/scraper", Server: "shop/db", Protocol: "TCP", Port: 8080}, // administrators accept it
+		{Client: "shop/unknown", Server: "shop/db", Protocol: "TCP", Port: 5432},
+	}
+	r := api.PatchRequest{Deny: true, Separately: true}
+	for _, call := range calls {
+		r.Calls = append(r.Calls, api.Call{Connection: call})
+	}
+	p, err := c.team("shop").Patch(t.Context(), r)
+	if err != nil || len(p.Edits)+len(p.Obstacles) > 0 || len(p.Failing) != 1 || p.Failing[0] != calls[1] {
+		t.Errorf("got %+v, %v; want only the failing call %v", p, err, calls[1])
+	}
+}
