@@ -3,6 +3,7 @@ package doctorcmd
 import (
 	"context"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
@@ -39,5 +40,15 @@ func TestNodesThatUseNRI(t *testing.T) {
 	}
 	if want := []string{checkOK + " n1", checkWarn + " n2"}; !slices.Equal(got, want) {
 		t.Errorf("got %v, want %v", got, want)
+	}
+}
+
+func TestRemedyForDeadNode(t *testing.T) {
+	for kubernetes, want := range map[bool]string{true: ": kubectl delete node NODE", false: ": bulkhead cluster forget NODE"} {
+		d := doctor{kubernetes: kubernetes}
+		d.cluster(&api.Members{}, []api.MissingNode{{Node: "n4", Reason: "it is down"}})
+		if got := d.findings[0].Do; !strings.HasSuffix(got, want) {
+			t.Errorf("got %q, want it to end with %q", got, want)
+		}
 	}
 }

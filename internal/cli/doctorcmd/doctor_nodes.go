@@ -5,6 +5,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 )
 
 // nodes checks each node. A finding appears once, with the names of its nodes unless it applies to all.
@@ -42,7 +43,7 @@ func (d *doctor) nodes(nodes []api.NodeStatus) {
 }
 
 func (d *doctor) cluster(m *api.Members, missing []api.MissingNode) {
-	const remedy = "bulkhead cluster status; if they will not return: bulkhead cluster forget NODE"
+	remedy := "bulkhead cluster status; if they will not return: " + command.RemoveNode("NODE", d.kubernetes)
 	for _, line := range cli.MissingLines(missing) {
 		d.report(checkWarn, "cluster", remedy, "not checked: no answer from %s", line)
 	}

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strconv"
 	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 )
 
 // Kind is the path of a command in the command tree.
@@ -201,3 +203,12 @@ func Shadow(policy string) Command { return of(kindShadow, policy) }
 
 // ForgetNode removes a node from the cluster.
 func ForgetNode(node string) Command { return of(kindForgetNode, node) }
+
+// RemoveNode returns the command after which nothing waits for a dead node. One that has a Node object stays missing even
+// if it is forgotten.
+func RemoveNode(node string, hasObject bool) string {
+	if hasObject {
+		return "kubectl delete node " + quote.Shell(node)
+	}
+	return ForgetNode(node).String()
+}

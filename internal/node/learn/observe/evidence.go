@@ -194,7 +194,7 @@ func addNonMembers(reports map[string]Report, view *identity.View, roster *fanou
 		onPodNetwork := w.Source == identity.SourceKube && !w.HostNetwork && len(w.Addrs) > 0
 		if lacksReport && onPodNetwork {
 			reports[w.Node] = Report{Missing: "it runs pods but is not a gossip member, so its connections are unknown; " +
-				"if it is gone for good, delete its Node object"}
+				roster.IfGone(w.Node)}
 		}
 	}
 }

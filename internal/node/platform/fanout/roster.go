@@ -5,6 +5,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 )
 
 // Presence is the relation of a node to the cluster.
@@ -67,6 +68,15 @@ func (r *Roster) Of(node string) Presence {
 		return NodeMissing
 	}
 	return inGossip
+}
+
+// IfGone advises how to remove a missing node.
+func (r *Roster) IfGone(node string) string {
+	hasObject := false
+	if r.view != nil {
+		_, hasObject = r.view.Nodes[node]
+	}
+	return "if it is gone for good, run: " + command.RemoveNode(node, hasObject)
 }
 
 // OfListed is like Of for a node that the inventory lists. Without an API server, only that shows that it still exists.

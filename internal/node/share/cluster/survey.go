@@ -12,7 +12,6 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/node/learn/learned"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/learn/observe"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/fanout"
-	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 )
 
 // edgesRequest asks a node for the edges that the sender lacks.
@@ -48,9 +47,9 @@ func (c *Member) Survey(ctx context.Context) map[string]observe.Report {
 		defer mu.Unlock()
 		reports[node] = r
 	})
+	roster := sync.OnceValue(c.hub.Roster)
 	for _, node := range down {
-		reports[node] = gap("it is down, so its recent connections are unknown; " +
-			"if it is gone for good, run: " + command.ForgetNode(node).String())
+		reports[node] = gap("it is down, so its recent connections are unknown; " + roster().IfGone(node))
 	}
 	return reports
 }

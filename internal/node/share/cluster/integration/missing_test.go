@@ -138,3 +138,23 @@ func TestMissingNodeHoldsBackItsPromotions(t *testing.T) {
 		}
 	})
 }
+
+// expectReason checks that the preview of enforcing shop/web is incomplete for one reason, which contains a text.
+func (p *pool) expectReason(want string) {
+	p.t.Helper()
+	if got := p.preview(p.t.Context(), enforcing("shop/web")).Incomplete; len(got) != 1 || !strings.Contains(got[0], want) {
+		p.t.Errorf("incomplete because of %q, want %q", got, want)
+	}
+}
+
+func TestRemedyReleasesServices(t *testing.T) {
+	simulate(t, func(p *pool) {
+		worker := p.join(p.next())
+		p.fail(worker)
+		p.expectReason("if it is gone for good, run: kubectl delete node " + worker.name)
+
+		p.deleteNode(worker)
+		time.Sleep(2 * time.Second)
+		p.expectIncomplete(enforcing("shop/web"))
+	})
+}
