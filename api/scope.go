@@ -43,6 +43,8 @@ type MissingNode struct {
 	Node   string `json:"node"`
 	Reason string `json:"reason"`
 	Idle   bool   `json:"idle,omitempty"` // it is not a member and runs no pods, so it has no traffic to report
+
+	Forgotten bool `json:"forgotten,omitempty"` // it still has a Node object, but "cluster forget" keeps its daemon from joining
 }
 
 // Gaps returns the names of the missing nodes that may have seen traffic.

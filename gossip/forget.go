@@ -31,7 +31,7 @@ func (g *Cluster) Forget(node string) {
 // isForgotten returns an error if the node with that key was removed permanently.
 func (g *Cluster) isForgotten(node string, key ed25519.PublicKey) error {
 	if rec, gone := g.State.Get(ClassForget, node); gone && bytes.Equal(rec.Value, key) {
-		return fmt.Errorf("%w; let it back with: %s", ErrForgotten, command.ForgetNode(node).Flag("--undo"))
+		return fmt.Errorf("%w; let it back with: %s", ErrForgotten, command.ReadmitNode(node))
 	}
 	return nil
 }

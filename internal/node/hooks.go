@@ -127,6 +127,7 @@ func (n *Node) connectChanges() {
 	if n.Cluster != nil {
 		n.Hub.Connect(n.Cluster.Transport())
 		n.Hub.ConnectGossip(n.Cluster.PublishedVersion)
+		n.Hub.ConnectForgotten(n.Cluster.IsForgotten)
 	}
 	n.Hub.ConnectKubernetes(n.Kubernetes.NodeEnded)
 	n.Outage.Connect(outage.Hooks{

@@ -82,7 +82,11 @@ func (d *doctor) outages(s api.Status) {
 			"to allow all traffic meanwhile: "
 	}
 	for _, n := range s.Down {
-		d.report(checkFail, "daemon", remedy+command.AllModes("learn").String(), "%s", cli.DownText(n))
+		do := remedy + command.AllModes("learn").String()
+		if slices.ContainsFunc(s.Missing, func(m api.MissingNode) bool { return m.Node == n.Node && m.Forgotten }) {
+			do = "the node was forgotten; to let it rejoin: " + command.ReadmitNode(n.Node).String()
+		}
+		d.report(checkFail, "daemon", do, "%s", cli.DownText(n))
 	}
 	for _, text := range cli.FailingStartTexts(s.FailingStarts) {
 		d.report(checkFail, "starts", "see the log of the daemon", "%s", text)

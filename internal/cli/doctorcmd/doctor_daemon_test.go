@@ -52,3 +52,16 @@ func TestRemedyForDeadNode(t *testing.T) {
 		}
 	}
 }
+
+func TestRemedyForForgottenNode(t *testing.T) {
+	d := doctor{kubernetes: true}
+	d.outages(api.Status{
+		Missing: []api.MissingNode{{Node: "n3"}, {Node: "n4", Forgotten: true}},
+		Down:    []api.DownNode{{Node: "n3"}, {Node: "n4"}},
+	})
+	for i, want := range []string{"restart the daemon's pod", "cluster forget n4 --undo"} {
+		if got := d.findings[i].Do; !strings.Contains(got, want) {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}

@@ -204,6 +204,9 @@ func Shadow(policy string) Command { return of(kindShadow, policy) }
 // ForgetNode removes a node from the cluster.
 func ForgetNode(node string) Command { return of(kindForgetNode, node) }
 
+// ReadmitNode allows a forgotten node to rejoin.
+func ReadmitNode(node string) Command { return ForgetNode(node).Flag("--undo") }
+
 // RemoveNode returns the command after which nothing waits for a dead node. One that has a Node object stays missing even
 // if it is forgotten.
 func RemoveNode(node string, hasObject bool) string {

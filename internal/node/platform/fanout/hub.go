@@ -13,6 +13,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/gossip"
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 )
 
 // Transport reaches the other members of the cluster.
@@ -28,6 +29,7 @@ type Hub struct {
 	kubernetes *identity.Index // nil without an API server
 	transport  Transport       // nil on a single node
 	removes    func(node string) bool
+	forgotten  func(node string) bool
 	published  func(node string) gossip.Version
 	handlers   map[string]gossip.Handler
 }
@@ -39,6 +41,7 @@ func New(self string, kubernetes *identity.Index) *Hub {
 		self:       self,
 		kubernetes: kubernetes,
 		removes:    func(string) bool { return false },
+		forgotten:  func(string) bool { return false },
 		published:  func(string) gossip.Version { return gossip.Version{} },
 		handlers:   map[string]gossip.Handler{},
 	}
@@ -52,6 +55,9 @@ func (h *Hub) ConnectKubernetes(removes func(node string) bool) { h.removes = re
 
 // ConnectGossip sets the function that returns the version of the workloads and alerts that a node has published.
 func (h *Hub) ConnectGossip(published func(node string) gossip.Version) { h.published = published }
+
+// ConnectForgotten sets the function that reports whether the cluster refuses a node because it was forgotten.
+func (h *Hub) ConnectForgotten(forgotten func(node string) bool) { h.forgotten = forgotten }
 
 // Handlers returns the gossip handlers of the registered calls.
 func (h *Hub) Handlers() map[string]gossip.Handler { return maps.Clone(h.handlers) }
@@ -100,11 +106,15 @@ func (r *Roster) nonMembers() []api.MissingNode {
 	}
 	var out []api.MissingNode
 	for _, name := range slices.Sorted(maps.Keys(idle)) {
-		out = append(out, api.MissingNode{
-			Node:   name,
-			Idle:   idle[name],
-			Reason: "it is not a gossip member; its daemon is not running, cannot be reached or has another cluster key",
-		})
+		out = append(out, api.MissingNode{Node: name, Idle: idle[name], Forgotten: r.forgotten(name), Reason: r.WhyNoMember(name)})
 	}
 	return out
+}
+
+// WhyNoMember explains why a node of Kubernetes is not a member.
+func (r *Roster) WhyNoMember(node string) string {
+	if r.forgotten(node) {
+		return "it was forgotten, so the cluster refuses its daemon; to let it rejoin, run: kubectl " + command.ReadmitNode(node).String()
+	}
+	return "it is not a gossip member; its daemon is not running, cannot be reached or has another cluster key"
 }

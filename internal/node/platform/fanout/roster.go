@@ -27,6 +27,7 @@ const (
 type Roster struct {
 	alive, down []string // as in [Transport]; alive starts with this node
 	members     map[string]Presence
+	forgotten   func(node string) bool
 
 	view     *identity.View // nil without an API server
 	removes  func(node string) bool
@@ -35,7 +36,7 @@ type Roster struct {
 
 // Roster returns the current membership.
 func (h *Hub) Roster() *Roster {
-	r := &Roster{alive: []string{h.self}, members: map[string]Presence{}, removes: h.removes}
+	r := &Roster{alive: []string{h.self}, members: map[string]Presence{}, forgotten: h.forgotten, removes: h.removes}
 	if h.transport != nil {
 		var others []string
 		others, r.down = h.transport.Peers()

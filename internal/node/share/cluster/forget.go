@@ -45,6 +45,13 @@ func (c *Member) ClusterForget(ctx context.Context, r api.ClusterForget) (api.Cl
 	return r, nil
 }
 
+// IsForgotten reports whether the cluster refuses a node. A Node object that is newer than the record belongs to another
+// machine, whose key is not refused.
+func (c *Member) IsForgotten(node string) bool {
+	rec, gone := c.State.Get(gossip.ClassForget, node)
+	return gone && !c.kubernetes.NodeCreated(node).After(rec.Time.Time())
+}
+
 // forgettable returns the key of a node. It fails if the node is unknown or alive.
 func (c *Member) forgettable(node string) (ed25519.PublicKey, error) {
 	if node == c.cfg.Node {

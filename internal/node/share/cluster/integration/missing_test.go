@@ -10,6 +10,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/impact"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/fanout"
 	"github.com/bulkhead-firewall/bulkhead/kube/live"
 )
 
@@ -156,5 +157,28 @@ func TestRemedyReleasesServices(t *testing.T) {
 		p.deleteNode(worker)
 		time.Sleep(2 * time.Second)
 		p.expectIncomplete(enforcing("shop/web"))
+	})
+}
+
+func TestForgottenNodeIsNamed(t *testing.T) {
+	simulate(t, func(p *pool) {
+		worker := p.join(p.next())
+		p.fail(worker)
+		undo := "kubectl bulkhead cluster forget " + worker.name + " --undo"
+		forget := func(back bool) {
+			if _, err := p.stable[0].Cluster.ClusterForget(t.Context(), api.ClusterForget{Node: worker.name, Back: back}); err != nil {
+				t.Fatal(err)
+			}
+			p.await("the reason follows the command", 30*time.Second, func(o *machine) bool {
+				_, missing := o.Hub.Nodes()
+				return len(missing) == 1 && missing[0].Forgotten != back && strings.Contains(missing[0].Reason, undo) != back
+			})
+		}
+
+		forget(false)
+		p.expectReason(undo + "; if it is gone for good, run: kubectl delete node " + worker.name)
+		forget(true)
+		p.start(worker, worker.addr)
+		p.await("it has rejoined", time.Minute, func(o *machine) bool { return o.presence(worker) == fanout.NodePresent })
 	})
 }
