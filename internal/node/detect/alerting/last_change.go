@@ -21,6 +21,10 @@ import (
 // one by one.
 const oneChange = time.Minute
 
+// undoObjects undoes a change in the Kubernetes API. It has no number, because the plugin numbers its own changes, and a
+// [lastChange] can stand for several.
+const undoObjects = ": kubectl bulkhead undo, with a number from kubectl bulkhead policy history"
+
 const (
 	// changeRemembered is how long the state before a change is kept. It covers a nightly job.
 	changeRemembered = 25 * time.Hour
@@ -83,10 +87,9 @@ func (am *Manager) describeChange(p *desired.Plan, now time.Time) (objects, name
 		}
 		return "", "the end of the emergency switch, " + at, ""
 	case g == nil && len(p.Diff) == 0:
-		return "labels", "a change of mode labels in the Kubernetes API, " + at, ", restore the label or annotation"
+		return "labels", "a change of mode labels in the Kubernetes API, " + at, undoObjects
 	case g == nil:
-		undo = ": kubectl bulkhead undo, with a number from kubectl bulkhead policy history"
-		return "policies", "a change of policies in the Kubernetes API, " + at, undo
+		return "policies", "a change of policies in the Kubernetes API, " + at, undoObjects
 	case p.Cause == desired.CauseFiles: // an undo does not change files
 		return "", fmt.Sprintf("change %d on %s, %s, by files of policyDir", g.Number, am.cfg.Node, at), ""
 	case node != "": // a concurrent change has another number on other nodes

@@ -2,11 +2,14 @@ package alerting
 
 import (
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/alert"
 	"github.com/bulkhead-firewall/bulkhead/gossip"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/desired"
 )
 
 func TestUndoOfCloseChanges(t *testing.T) {
@@ -31,5 +34,14 @@ func TestUndoOfCloseChanges(t *testing.T) {
 				t.Errorf("%s: advises undoing %v, want %d", name, got, cause.number)
 			}
 		}
+	}
+}
+
+func TestUndoOfModeLabels(t *testing.T) {
+	p := new(desired.Plan)
+	p.ModesBefore, p.Modes = new(state.Modes), new(state.Modes)
+	objects, _, undo := new(Manager).describeChange(p, time.Now())
+	if objects != "labels" || !strings.Contains(undo, "kubectl bulkhead undo") {
+		t.Errorf("got %q for a change of %s, want the command undo for labels", undo, objects)
 	}
 }
