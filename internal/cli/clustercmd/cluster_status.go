@@ -68,8 +68,12 @@ func (a *app) printCluster(s api.ClusterStatus) {
 func (a *app) printMembers(s api.ClusterStatus) {
 	var rows [][]string
 	for _, m := range s.Members {
+		since := cli.Age(m.Since)
+		if m.State == "dead" && m.Address == "" { // it was dead already when the answering daemon started
+			since = ">" + since
+		}
 		rows = append(rows, []string{
-			m.Node, m.State, cli.Age(m.Since), cmp.Or(m.Address, "-"), cli.Age(m.Heard),
+			m.Node, m.State, since, cmp.Or(m.Address, "-"), cli.Age(m.Heard),
 			strconv.Itoa(m.Workloads), lag(&m, s.Node), m.Fingerprint, m.Program,
 		})
 	}
