@@ -134,6 +134,9 @@ type Details struct {
 	FirstLetThrough time.Time `json:"firstLetThrough,omitzero"` // if only some events were blocked: time of the first that was not
 	LastLetThrough  time.Time `json:"lastLetThrough,omitzero"`  // time of the last such event; verdict applies only to those
 
+	Began time.Time `json:"began,omitzero"` // daemon-down, as reported by another node: when that node noticed the outage
+	Ended time.Time `json:"ended,omitzero"` // daemon-down, as reported by another node: when the daemon was found to be back
+
 	Cause     string     `json:"cause,omitempty"`     // denied: the change of policies or modes that cut these connections
 	Episode   string     `json:"episode,omitempty"`   // the event that opened this alert, which distinguishes it from earlier alerts of the same client or about the same state
 	Scan      string     `json:"scan,omitempty"`      // ID of the possible scan that it is part of; set if it began with a port where nothing listens

@@ -51,6 +51,7 @@ type sharedState struct {
 	severity       Severity
 	last, sent     time.Time
 	acked, muted   time.Time
+	ended          bool
 	responses      int
 	responded      time.Time // of the latest response
 	with           string
@@ -72,6 +73,7 @@ func sharedStateOf(r *entry) sharedState {
 		sent:           r.Sent,
 		acked:          d.Acked,
 		muted:          d.Muted,
+		ended:          !d.Ended.IsZero(),
 		responses:      len(d.Responses),
 		with:           r.With,
 		evidenceGrowth: r.evidenceGrowth,

@@ -218,6 +218,7 @@ func (r *entry) add(a Alert, from policy.Direction) {
 		*total = a
 		total.Count = 0
 		total.Details = &Details{Cause: a.Details.Cause, Episode: a.Details.Episode, Scan: a.Details.Scan, Advice: a.Details.Advice}
+		total.Details.Began = a.Details.Began
 		total.Details.FirstLetThrough, total.Details.LastLetThrough = a.events().letThrough()
 	}
 	d := total.Details

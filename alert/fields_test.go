@@ -30,6 +30,8 @@ var detailsFields = map[string]fieldClass{
 	"Muted":           {fieldMerged, fieldShown},
 	"FirstLetThrough": {fieldMerged, fieldShown},
 	"LastLetThrough":  {fieldMerged, fieldShown},
+	"Began":           {fieldKept, fieldHidden},
+	"Ended":           {fieldMerged, fieldHidden},
 	"Cause":           {fieldKept, fieldHidden},
 	"Episode":         {fieldKept, fieldHidden},
 	"Scan":            {fieldKept, fieldHidden},

@@ -70,6 +70,9 @@ func (a *Alert) join(o *Alert) {
 	d := a.Details
 	d.Acked = ordered.Later(d.Acked, o.Details.Acked)
 	d.Muted = ordered.Later(d.Muted, o.Details.Muted)
+	if o.Details.Ended.After(d.Ended) {
+		a.end(o.Details.Ended, o.Reason, o.Advice)
+	}
 	for _, e := range o.Details.Edges {
 		d.join(e)
 	}

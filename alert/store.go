@@ -100,6 +100,17 @@ func (f *Folder) Mute(id string, until time.Time) int {
 	})
 }
 
+// End records that the state which an alert reports is over, and replaces its texts. It neither acknowledges the alert nor
+// sends it again.
+func (f *Folder) End(id, reason, advice string) {
+	f.mark(id, func(r *entry) { r.Alert.end(f.Now(), reason, advice) })
+}
+
+func (a *Alert) end(at time.Time, reason, advice string) {
+	a.Reason, a.Advice = reason, advice
+	a.Details.Ended, a.Details.Advice = at, nil
+}
+
 // maxResponses is the number of most recent responses that an alert keeps.
 const maxResponses = 16
 

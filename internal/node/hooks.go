@@ -138,6 +138,7 @@ func (n *Node) connectChanges() {
 		Leading:    n.Kubernetes.Leading,
 		Alerts:     n.Alerting.OfKind,
 		CloseAlert: n.Alerting.Close,
+		EndAlert:   n.Alerting.End,
 		StartsOpen: n.Attach.StartsWithoutDaemon,
 
 		RulesRemoved: n.History.RulesRemoved,

@@ -134,6 +134,12 @@ func (am *Manager) Close(id string) {
 	am.delivery.Refresh()
 }
 
+// End is like [alert.Folder.End], and notifies the sinks that follow such changes.
+func (am *Manager) End(id, reason, advice string) {
+	am.alerts.List.End(id, reason, advice)
+	am.delivery.Refresh()
+}
+
 func markText(m api.AlertMark, result api.AlertMarked) string {
 	var out []string
 	if m.Learn {

@@ -1,6 +1,7 @@
 package outage
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"sync"
@@ -91,7 +92,7 @@ func (m *Monitor) checkNodes() {
 		a.Reason = fmt.Sprintf("the daemon of %s has not answered since %s: %s", n.Node, n.Since.UTC().Format(time.RFC3339), n.Effect)
 		a.Server = alert.Party{Service: nodePeer + n.Node}
 		// The episode gives it an ID of its own, so that it can be closed alone.
-		a.Details = &alert.Details{Episode: fmt.Sprintf("absence of %s since %s", n.Node, n.Since.UTC().Format(time.RFC3339))}
+		a.Details = &alert.Details{Episode: fmt.Sprintf("absence of %s since %s", n.Node, n.Since.UTC().Format(time.RFC3339)), Began: n.Since}
 		a.Advice = "repair that daemon"
 		where := ""
 		if m.env.Config.Kubernetes == nil {
@@ -106,13 +107,17 @@ func (m *Monitor) checkNodes() {
 // nodePeer is followed by the name of a node in the name of a peer; see [identity.NodeName].
 const nodePeer = "node:"
 
-// closeEnded closes the alerts that ask for the repair of a node whose machine has been removed or replaced.
+// closeEnded closes the alerts that ask for the repair of a node whose machine has been removed or replaced. If
+// its daemon has returned instead, the alert stays open and says so.
 func (m *Monitor) closeEnded() {
 	roster := sync.OnceValue(m.env.Hub.Roster)
 	for _, a := range slices.Concat(m.hooks.Alerts(alert.DaemonDown), m.hooks.Alerts(alert.InvalidConfig)) {
 		node, isAboutNode := identity.NodeName(a.Server.Service)
 		if a.Kind == alert.InvalidConfig {
 			node, isAboutNode = a.Node, true
+		}
+		if isAboutNode && a.Kind == alert.DaemonDown && a.Details.Ended.IsZero() {
+			m.noteReturn(&a, node, roster())
 		}
 		// Without Kubernetes, a host cannot tell a removed node from one that it has never met.
 		canTell := m.env.Config.Kubernetes != nil || a.Node == m.env.Config.Node
@@ -124,6 +129,21 @@ func (m *Monitor) closeEnded() {
 			m.hooks.CloseAlert(a.ID)
 		}
 	}
+}
+
+// noteReturn ends the alert about a node whose daemon is back. The reporter does so too, because the node that has raised the
+// alert may be gone.
+func (m *Monitor) noteReturn(a *alert.Alert, node string, roster *fanout.Roster) {
+	isBack := roster.Of(node) == fanout.NodePresent
+	if m.env.Config.Cluster == nil {
+		isBack = podsByNode(m.env.Index.View())[node].hasReadyDaemon
+	}
+	if !isBack || a.Node != m.env.Config.Node && !m.isReporter() {
+		return
+	}
+	reason := fmt.Sprintf("the outage has ended: the daemon of %s was missed at %s, and was back by %s",
+		node, cmp.Or(a.Details.Began, a.First).UTC().Format(time.RFC3339), m.env.Now().UTC().Format(time.RFC3339))
+	m.hooks.EndAlert(a.ID, reason, "find the cause in that daemon's log")
 }
 
 // isReporter reports whether this node raises the alerts that concern the whole cluster.

@@ -63,6 +63,8 @@ type Hooks struct {
 	Alerts func(alert.Kind) []alert.Alert
 	// CloseAlert acknowledges an alert.
 	CloseAlert func(id string)
+	// EndAlert replaces the texts of an alert whose state is over, and leaves it open.
+	EndAlert func(id, reason, advice string)
 	// RulesRemoved receives the use of the emergency switch that has removed all rules while no daemon ran.
 	RulesRemoved func(downtime.Order)
 	// StartsOpen reports whether containers of this node start without the daemon. known is false without an installation.

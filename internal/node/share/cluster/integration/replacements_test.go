@@ -158,6 +158,30 @@ func TestAlertEndsWithItsNode(t *testing.T) {
 	})
 }
 
+func TestAlertSaysThatItsNodeIsBack(t *testing.T) {
+	simulate(t, func(p *pool) {
+		m := p.join(p.next())
+		p.fail(m)
+		p.awaitAlert("the daemon of " + m.name + " has not answered")
+		before := p.stable[0].Alerting.OfKind(alert.DaemonDown)[0]
+
+		p.start(m, m.addr)
+		p.awaitAlert("the outage has ended: the daemon of " + m.name + " was missed at " + before.Details.Began.UTC().Format(time.RFC3339))
+		time.Sleep(time.Minute)
+		for _, o := range p.running {
+			list := o.Alerting.OfKind(alert.DaemonDown)
+			if len(list) != 1 {
+				t.Fatalf("%s lists %+v, want one alert", o.name, list)
+			}
+			a := list[0]
+			isSame := a.ID == before.ID && a.Severity == before.Severity && a.Count == 1 && a.Details.Acked.IsZero()
+			if !isSame || !a.Details.Ended.After(a.Details.Began) || strings.Contains(a.Advice, "mode") {
+				t.Errorf("%s lists %+v with %+v, want the same open alert, with its end and without the switch", o.name, a, a.Details)
+			}
+		}
+	})
+}
+
 // A new machine can know the members before they admit it. They do not respond to its first requests then.
 func TestAlertOutlastsItsMachine(t *testing.T) {
 	simulate(t, func(p *pool) {
