@@ -127,6 +127,7 @@ func outlivedPolicy(e *flow.Edge, d policy.Decision) bool {
 // requestReason describes how policy treated the connections of an edge.
 func requestReason(e *flow.Edge, d policy.Decision) string {
 	alwaysPassed := e.Passed() > 0 && e.Denied() == 0
+	onlyServerDrops := e.AtServer.Denied > 0 && e.AtClient.Denied == 0 && d.Ingress.Verdict != policy.Allow
 	switch {
 	case !e.Requested() && e.Last.IsZero():
 		return "it was decided before it was used"
@@ -136,7 +137,7 @@ func requestReason(e *flow.Edge, d policy.Decision) string {
 		return "policy denies this name; it passed in mode alert, or because an allowed name has the same address"
 	case alwaysPassed || e.Alerted():
 		return cmp.Or(e.Waiver, flow.ByAlertMode).Reason()
-	case d.Egress.Verdict != policy.Allow && d.Egress.Reason != "":
+	case d.Egress.Verdict != policy.Allow && d.Egress.Reason != "" && !onlyServerDrops:
 		return d.Egress.Reason
 	case d.Ingress.Verdict != policy.Allow && d.Ingress.Reason != "":
 		return d.Ingress.Reason

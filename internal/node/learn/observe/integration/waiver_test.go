@@ -131,6 +131,24 @@ func TestReasonAfterPolicyIsDeleted(t *testing.T) {
 	}
 }
 
+// The client's node may be down, so that only the server reports a call that the policies of both ends deny.
+func TestReasonNamesTheEndThatDrops(t *testing.T) {
+	for want, record := range map[string]flow.Record{"ingress": egress(cart, 81, atCart, dropped), "egress": egress(cart, 81, dropped)} {
+		s := newScene(t)
+		s.apply("enforce", webToCart+"\n---\n"+cartFromWeb)
+		if want == "ingress" {
+			if _, err := s.Query.SetMode(t.Context(), api.ServiceMode{Service: "shop/web", Mode: "alert"}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		s.handle(record)
+		review, err := s.Observer.Review(t.Context())
+		if err != nil || len(review.Denied) != 1 || !strings.Contains(review.Denied[0].Reason, want) {
+			t.Errorf("review lists %+v, %v; want a reason about %s", review.Denied, err, want)
+		}
+	}
+}
+
 // TestRequestsDoNotWidenEdges verifies that denied calls to many hosts leave an accepted host an edge of its own.
 func TestRequestsDoNotWidenEdges(t *testing.T) {
 	s := newScene(t)
