@@ -127,6 +127,7 @@ func (n *Node) connectChanges() {
 	if n.Cluster != nil {
 		n.Hub.Connect(n.Cluster.Transport())
 		n.Hub.ConnectGossip(n.Cluster.PublishedVersion)
+		n.Hub.ConnectForgotten(n.Cluster.IsForgotten)
 	}
 	n.Hub.ConnectKubernetes(n.Kubernetes.NodeEnded)
 	n.Outage.Connect(outage.Hooks{
@@ -137,6 +138,7 @@ func (n *Node) connectChanges() {
 		Leading:    n.Kubernetes.Leading,
 		Alerts:     n.Alerting.OfKind,
 		CloseAlert: n.Alerting.Close,
+		EndAlert:   n.Alerting.End,
 		StartsOpen: n.Attach.StartsWithoutDaemon,
 
 		RulesRemoved: n.History.RulesRemoved,

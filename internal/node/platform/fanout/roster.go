@@ -5,6 +5,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 )
 
 // Presence is the relation of a node to the cluster.
@@ -26,6 +27,7 @@ const (
 type Roster struct {
 	alive, down []string // as in [Transport]; alive starts with this node
 	members     map[string]Presence
+	forgotten   func(node string) bool
 
 	view     *identity.View // nil without an API server
 	removes  func(node string) bool
@@ -34,7 +36,7 @@ type Roster struct {
 
 // Roster returns the current membership.
 func (h *Hub) Roster() *Roster {
-	r := &Roster{alive: []string{h.self}, members: map[string]Presence{}, removes: h.removes}
+	r := &Roster{alive: []string{h.self}, members: map[string]Presence{}, forgotten: h.forgotten, removes: h.removes}
 	if h.transport != nil {
 		var others []string
 		others, r.down = h.transport.Peers()
@@ -67,6 +69,15 @@ func (r *Roster) Of(node string) Presence {
 		return NodeMissing
 	}
 	return inGossip
+}
+
+// IfGone advises how to remove a missing node.
+func (r *Roster) IfGone(node string) string {
+	hasObject := false
+	if r.view != nil {
+		_, hasObject = r.view.Nodes[node]
+	}
+	return "if it is gone for good, run: " + command.RemoveNode(node, hasObject)
 }
 
 // OfListed is like Of for a node that the inventory lists. Without an API server, only that shows that it still exists.
