@@ -182,3 +182,34 @@ func TestNobodyKeepsPodsOfMissingNode(t *testing.T) {
 		t.Error("the pod's call is blocked")
 	}
 }
+
+// withHostPort returns a lab in which a visitor has called shop/edge at n1:8080. As with a port that Docker publishes,
+// only the other node and its workloads arrive there with that node's address.
+func withHostPort(t *testing.T, visitor string) *shop {
+	roottest.Need(t)
+	s := placed(t, "21112211", "learn", "{apiVersion: v1, kind: Pod, metadata: {name: edge-1, namespace: shop, labels: {app: edge}}, "+
+		"spec: {nodeName: n1, containers: [{name: c, ports: [{containerPort: 80, hostPort: 8080}]}]}}\n")
+	if !s.reaches(visitor, "n1:8080") {
+		t.Fatal("the visitor's call fails without policies")
+	}
+	s.await("bulkhead graph", "→ shop/edge TCP/80")
+	return s
+}
+
+func TestNetworksDoNotDecideAboutNodes(t *testing.T) {
+	s := withHostPort(t, "203.0.113.9")
+	const protect = "bulkhead protect shop/edge --accept traffic,start --yes"
+	s.run(4, protect+" --out policies --answer published:shop/edge:TCP/80=203.0.113.0/24")
+	if !s.reaches("n2", "n1:8080") {
+		t.Fatal("the node's call fails without policies")
+	}
+	s.await("bulkhead graph", "node:n2")
+	s.run(0, "bulkhead policy apply -f policies --yes")
+
+	out := s.run(4, protect, "would break node:n2 → shop/edge")
+	s.run(0, s.printed(out, "run:")+" --yes")
+	s.run(0, protect)
+	if !s.reaches("n2", "n1:8080") {
+		t.Error("the node's call is blocked")
+	}
+}

@@ -9,6 +9,11 @@ import (
 var correctionsOfV09 = []*correction{
 	{
 		since: "v0.9.0", commands: "`protect`",
+		result: "An answer about a published port no longer decides about calls from the API server, or from nodes that do not forward that port. " +
+			"A service waits if enforcing it would block such a call.",
+	},
+	{
+		since: "v0.9.0", commands: "`protect`",
 		result: "After the answer `nobody` for a node port, a service waits if enforcing it could block a pod that calls that port.",
 	},
 	{

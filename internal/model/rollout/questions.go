@@ -187,13 +187,22 @@ func (r *Run) hiddenClient(ctx context.Context, e api.Edge) string {
 }
 
 // decidesClient reports whether a question decides about the outside client of an edge. One about unidentified clients decides
-// about their addresses, and any other about all clients of its ports.
+// about their addresses, and any other about all clients of its ports. The API server has rules of its own, and so do
+// nodes, unless they forward the port.
 func decidesClient(q api.Question, e api.Edge) bool {
+	_, isOtherNode := identity.NodeName(e.Client)
+	if e.Client == identity.APIServerName || keepsAddresses(q) && (isOtherNode || e.Client == "node") {
+		return false
+	}
 	byAddress := proposal.ParseID(q.ID).Kind == proposal.Unidentified
 	return slices.ContainsFunc(q.Evidence, func(c api.Connection) bool {
 		return c.Protocol == e.Protocol && c.Port == e.Port && (!byAddress || c.Client == e.Client)
 	})
 }
+
+// keepsAddresses reports whether a question is about a port whose outside clients arrive with their own addresses. A call
+// from a node is then its own, or that of one of its workloads.
+func keepsAddresses(q api.Question) bool { return q.Networks }
 
 // denies reports whether the answer to a question denies the connections that led to it, or those outside
 // of some networks.
