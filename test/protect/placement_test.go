@@ -213,3 +213,20 @@ func TestNetworksDoNotDecideAboutNodes(t *testing.T) {
 		t.Error("the node's call is blocked")
 	}
 }
+
+// TestNobodyKeepsRuleForNodes verifies that protect does not advise "deny world", which would block the nodes too.
+func TestNobodyKeepsRuleForNodes(t *testing.T) {
+	const visitor = "203.0.113.9"
+	s := withHostPort(t, visitor)
+	if !s.reaches("n2", "n1:8080") {
+		t.Fatal("the node's call fails without policies")
+	}
+	s.await("bulkhead graph", "node:n2")
+
+	const protect = "bulkhead protect shop/edge --accept traffic,start --yes --answer published:shop/edge:TCP/80=nobody"
+	s.run(4, protect)
+	s.run(0, protect)
+	if node, outside := s.reaches("n2", "n1:8080"), s.reaches(visitor, "n1:8080"); !node || outside {
+		t.Errorf("reached by the node: %v, by the visitor: %v; want only the node", node, outside)
+	}
+}

@@ -9,6 +9,10 @@ import (
 var correctionsOfV09 = []*correction{
 	{
 		since: "v0.9.0", commands: "`protect`",
+		result: "After the answer `nobody` for a port that nodes do not forward, a rule for nodes no longer causes exit code 4 and the advice to deny `world`.",
+	},
+	{
+		since: "v0.9.0", commands: "`protect`",
 		result: "An answer about a published port no longer decides about calls from the API server, or from nodes that do not forward that port. " +
 			"A service waits if enforcing it would block such a call.",
 	},

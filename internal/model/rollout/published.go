@@ -6,9 +6,11 @@ import (
 	"maps"
 	"net/netip"
 	"slices"
+	"strings"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/rules/effect"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/proposal"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/reasons"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
@@ -81,6 +83,12 @@ func admitsOutside(q api.Question, x reasons.Permission) bool {
 // checkVerdict asks the writer to allow or deny the port of a question to the world. If that would change a verdict, the
 // answer has not had its effect, and the same command is the remedy.
 func (r *Run) checkVerdict(ctx context.Context, now *Facts, q api.Question, deny bool) error {
+	questions, _ := r.questionsOf(ctx, q.Service) // on an error, nodes may be forwarding the port
+	keepsNodes := deny && slices.ContainsFunc(questions, func(o api.Question) bool { return o.ID == q.ID && keepsAddresses(o) })
+	defeatsAnswer := func(x api.PermissionChange) bool {
+		return isAboutOutsideClients(x) && (!keepsNodes || !strings.HasPrefix(x.Peer, effect.OtherNodesName))
+	}
+
 	for _, c := range namedPorts(q) {
 		c.Client, c.Server = policy.NetworkWorld, q.Service
 		p, err := r.Advisor.Patch(ctx, api.PatchRequest{Deny: deny, Calls: []api.Call{{Connection: c}}}, "")
@@ -96,7 +104,7 @@ func (r *Run) checkVerdict(ctx context.Context, now *Facts, q api.Question, deny
 		switch {
 		case len(p.Obstacles) > 0:
 			r.Report.Waitf(q.ID, "the answer to %s has no effect yet: %s", r.Facts.question(q.ID), quoted(p.Obstacles[0]))
-		case slices.ContainsFunc(p.Effect.Changes, isAboutOutsideClients):
+		case slices.ContainsFunc(p.Effect.Changes, defeatsAnswer):
 			r.Report.Waitf(q.ID, "the answer to %s has no effect yet, because %s; to change that: %s",
 				r.Facts.question(q.ID), now.opposing(r.Facts.Words, q, deny), remedy)
 		}
