@@ -147,7 +147,7 @@ func TestNobodyKeepsForwardedPods(t *testing.T) {
 
 			s.run(4, site, "nobody can also block "+tt.client)
 			s.run(4, site+" --answer published:shop/site:TCP/80=nobody")
-			out := s.run(4, site, "forwarded it for "+tt.client)
+			out := s.run(4, site, "forwarded it for "+tt.client, "also admits every outside client")
 			if !s.reaches(tt.client+"-1", "n1:30080") {
 				t.Fatal("the pod's call is blocked")
 			}

@@ -25,7 +25,7 @@ func (r *Run) blockerFor(ctx context.Context, step *Step, p *api.Preview, servic
 			c.Cause = "only the wider rules allow it"
 		}
 		if client := r.hiddenClient(ctx, *c.Call); client != "" {
-			c.Cause += "; the node may have forwarded it for " + client
+			c.Cause += "; the node may have forwarded it for " + client + "; allowing it also admits every outside client of that port"
 		}
 		return Blocker{Risk: RiskBreaks, Reason: "the change would " + would + ": " + c.Cause, Remedies: r.breakRemedies(step, p, *c.Call), Edge: *c.Call}
 	case breaksPlanned:
