@@ -94,6 +94,10 @@ func (m *Monitor) checkNodes() {
 		// The episode gives it an ID of its own, so that it can be closed alone.
 		a.Details = &alert.Details{Episode: fmt.Sprintf("absence of %s since %s", n.Node, n.Since.UTC().Format(time.RFC3339)), Began: n.Since}
 		a.Advice = "repair that daemon"
+		if slices.ContainsFunc(missing, func(o api.MissingNode) bool { return o.Node == n.Node && o.Forgotten }) {
+			// This is no suggestion for scripts, because the node may have been forgotten to keep it out.
+			a.Advice = "the node was forgotten, so the cluster refuses its daemon; if it should rejoin: " + command.ReadmitNode(n.Node).String()
+		}
 		where := ""
 		if m.env.Config.Kubernetes == nil {
 			a.Advice += "; if its host is gone for good: " + a.Suggest(command.ForgetNode(n.Node), advice.Repair)

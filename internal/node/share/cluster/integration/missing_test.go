@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/bulkhead-firewall/bulkhead/alert"
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/impact"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/fanout"
@@ -177,6 +178,10 @@ func TestForgottenNodeIsNamed(t *testing.T) {
 
 		forget(false)
 		p.expectReason(undo + "; if it is gone for good, run: kubectl delete node " + worker.name)
+		p.awaitAlert("the daemon of " + worker.name + " has not answered")
+		if got := p.stable[0].Alerting.OfKind(alert.DaemonDown)[0].Advice; !strings.Contains(got, worker.name+" --undo") {
+			t.Errorf("the alert advises %q, want the command that lets the node rejoin", got)
+		}
 		forget(true)
 		p.start(worker, worker.addr)
 		p.await("it has rejoined", time.Minute, func(o *machine) bool { return o.presence(worker) == fanout.NodePresent })
