@@ -147,7 +147,7 @@ func TestNobodyKeepsForwardedPods(t *testing.T) {
 
 			s.run(4, site, "nobody can also block "+tt.client)
 			s.run(4, site+" --answer published:shop/site:TCP/80=nobody")
-			out := s.run(4, site, "forwarded it for "+tt.client)
+			out := s.run(4, site, "forwarded it for "+tt.client, "also admits every outside client")
 			if !s.reaches(tt.client+"-1", "n1:30080") {
 				t.Fatal("the pod's call is blocked")
 			}
@@ -180,5 +180,53 @@ func TestNobodyKeepsPodsOfMissingNode(t *testing.T) {
 	s.run(4, protect, "whose daemon does not answer")
 	if !s.reaches("shop/far-1", "n2:30081") {
 		t.Error("the pod's call is blocked")
+	}
+}
+
+// withHostPort returns a lab in which a visitor has called shop/edge at n1:8080. As with a port that Docker publishes,
+// only the other node and its workloads arrive there with that node's address.
+func withHostPort(t *testing.T, visitor string) *shop {
+	roottest.Need(t)
+	s := placed(t, "21112211", "learn", "{apiVersion: v1, kind: Pod, metadata: {name: edge-1, namespace: shop, labels: {app: edge}}, "+
+		"spec: {nodeName: n1, containers: [{name: c, ports: [{containerPort: 80, hostPort: 8080}]}]}}\n")
+	if !s.reaches(visitor, "n1:8080") {
+		t.Fatal("the visitor's call fails without policies")
+	}
+	s.await("bulkhead graph", "→ shop/edge TCP/80")
+	return s
+}
+
+func TestNetworksDoNotDecideAboutNodes(t *testing.T) {
+	s := withHostPort(t, "203.0.113.9")
+	const protect = "bulkhead protect shop/edge --accept traffic,start --yes"
+	s.run(4, protect+" --out policies --answer published:shop/edge:TCP/80=203.0.113.0/24")
+	if !s.reaches("n2", "n1:8080") {
+		t.Fatal("the node's call fails without policies")
+	}
+	s.await("bulkhead graph", "node:n2")
+	s.run(0, "bulkhead policy apply -f policies --yes")
+
+	out := s.run(4, protect, "would break node:n2 → shop/edge")
+	s.run(0, s.printed(out, "run:")+" --yes")
+	s.run(0, protect)
+	if !s.reaches("n2", "n1:8080") {
+		t.Error("the node's call is blocked")
+	}
+}
+
+// TestNobodyKeepsRuleForNodes verifies that protect does not advise "deny world", which would block the nodes too.
+func TestNobodyKeepsRuleForNodes(t *testing.T) {
+	const visitor = "203.0.113.9"
+	s := withHostPort(t, visitor)
+	if !s.reaches("n2", "n1:8080") {
+		t.Fatal("the node's call fails without policies")
+	}
+	s.await("bulkhead graph", "node:n2")
+
+	const protect = "bulkhead protect shop/edge --accept traffic,start --yes --answer published:shop/edge:TCP/80=nobody"
+	s.run(4, protect)
+	s.run(0, protect)
+	if node, outside := s.reaches("n2", "n1:8080"), s.reaches(visitor, "n1:8080"); !node || outside {
+		t.Errorf("reached by the node: %v, by the visitor: %v; want only the node", node, outside)
 	}
 }
