@@ -54,6 +54,7 @@ func (w *world) newMachine(number int) *host {
 	h := w.newHost(number)
 	w.hosts = append(w.hosts, h)
 	w.wireHost(h)
+	w.forgetNeighbour(h)
 	w.routePods()
 	w.engine.(*cluster).register(h)
 	w.prepareRuntime(h)
@@ -182,13 +183,20 @@ func (p *player) reuseAddress(args []string) {
 	p.restart(args)
 }
 
-// routePods leads the addresses of all pods to their hosts, and forgets the link addresses of former machines.
+// forgetNeighbour makes all others forget the link address of the machine that a host replaces. It leaves the other
+// entries alone, because a flush drops the packets that wait for a resolution.
+func (w *world) forgetNeighbour(h *host) {
+	for _, from := range append([]*space{w.outside}, spacesOf(w.hosts)...) {
+		for _, f := range w.families() {
+			from.ip(fmt.Sprintf("neigh flush to "+f.link, h.number))
+		}
+	}
+}
+
+// routePods leads the addresses of all pods to their hosts.
 func (w *world) routePods() {
 	for _, from := range append([]*space{w.outside}, spacesOf(w.hosts)...) {
-		lines := []string{"neigh flush dev up0"}
-		if from == w.outside {
-			lines = []string{"neigh flush dev hub"}
-		}
+		var lines []string
 		for i, f := range w.families() {
 			for _, h := range filter(w.hosts, func(h *host) bool { return h.space != from }) {
 				lines = append(lines, fmt.Sprintf("route replace "+f.podRange+" via "+f.link, h.number, h.number))
