@@ -175,7 +175,9 @@ func differencesOf(number int, previous, current outcome) (out []difference) {
 			continue
 		}
 		for _, v := range compareJSON(d.previous.stdout, d.current.stdout) {
-			add(v.path, "", v.want, v.got)
+			if !d.isTimedID(v) {
+				add(v.path, "", v.want, v.got)
+			}
 		}
 	}
 	if want, got := previous.verbs(), current.verbs(); !slices.Equal(want, got) {
@@ -196,6 +198,15 @@ func differencesOf(number int, previous, current outcome) (out []difference) {
 		}
 	}
 	return out
+}
+
+// isTimedID reports whether a value is the ID of an alert that depends on timing. A team's copy of the alert lacks the
+// details that tell.
+func (d difference) isTimedID(v changedValue) bool {
+	isTimed := func(id any, alerts []listedAlert) bool {
+		return slices.ContainsFunc(alerts, func(a listedAlert) bool { return a.ID == id && a.hasTimedID() })
+	}
+	return strings.HasSuffix(v.path, ".id") && isTimed(v.want, d.previousAlerts) && isTimed(v.got, d.currentAlerts)
 }
 
 func (o outcome) verbs() []string {

@@ -45,8 +45,13 @@ func TestOnlyTimedIDsMayDiffer(t *testing.T) {
 	of := func(id, cause string) object { return alertOf(id, cause, "db-1", "db") }
 	inIncident := func(id, cause string) []outcome { return listing(withDetail(of("attack", cause), "clientID", id)) }
 	episode := func(id string) []outcome { return listing(withDetail(of(id, ""), "episode", "db:TCP/80")) }
+	ofTeam := func(id, cause string) []outcome {
+		return printing("alerts", string(toJSON([]object{of(id, "")})), of(id, cause))
+	}
 
 	checkPairs(t, []playPair{
+		{"a team's outage", ofTeam("abc123", "change"), ofTeam("xyz789", "change"), true},
+		{"a team's denial", ofTeam("abc123", ""), ofTeam("xyz789", ""), false},
 		{"an outage", listing(of("abc123", "change")), listing(of("xyz789", "change")), true},
 		{"an episode", episode("abc123"), episode("xyz789"), true},
 		{"an outage in an incident", inIncident("abc123", "change"), inIncident("xyz789", "change"), true},
