@@ -22,9 +22,13 @@ func clusterWithDNS() *identity.View {
 	ix.SetResolvers(addrs("10.96.0.10"))
 	for i, name := range []string{"shop/web", "shop/db", "shop/cache", "kube-system/coredns"} {
 		s, _ := identity.ParseService(name)
+		labels := identity.Labels{"app": s.Name}
+		if s.Name == "db" {
+			labels["tier"] = "data"
+		}
 		ix.Upsert(identity.Workload{
 			ID: name, Namespace: s.Namespace, Name: s.Name + "-1", Service: s, Source: identity.SourceInventory,
-			Labels: identity.Labels{"app": s.Name}, Addrs: addrs(fmt.Sprint("10.0.0.", i+2)),
+			Labels: labels, Addrs: addrs(fmt.Sprint("10.0.0.", i+2)),
 		})
 	}
 	ix.SetServices([]identity.KubeService{
@@ -195,6 +199,7 @@ func TestNarrowingWritesOnlyNeededNetworkPolicies(t *testing.T) {
 	}{
 		{name: "only the isolated direction", wide: "podSelector: {}" + open, want: "NetworkPolicy/db-calls NetworkPolicy/wide"},
 		{name: "the service's own policy", wide: db + open, want: "NetworkPolicy/wide"},
+		{name: "a tier of one service", wide: "podSelector: {matchLabels: {tier: data}}" + open, want: "NetworkPolicy/db-calls NetworkPolicy/wide"},
 		{name: "none isolates afterwards", wide: "podSelector: {}" + open, remove: true, want: "NetworkPolicy/wide"},
 		{name: "another still isolates", wide: "podSelector: {}" + open, other: "podSelector: {}", remove: true, want: "NetworkPolicy/db-calls NetworkPolicy/wide"},
 		{name: "a host has no other engine", wide: "podSelector: {}" + open, onHost: true, want: "NetworkPolicy/wide"},

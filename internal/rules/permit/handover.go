@@ -136,7 +136,8 @@ func (h *Handover) home(s *side) (p policy.Policy, selectable bool) {
 	for _, d := range directions {
 		for _, own := range h.remaining(h.Writer, &side{subject: s.subject, direction: d}) {
 			isEdited, isOurs := h.indexOf(own.Key()) >= 0, strings.HasPrefix(own.Name, name)
-			fits := isEdited && (isOurs || own.Isolates(s.direction)) || isOurs && !h.Leaving && h.mayEdit(&own)
+			isNarrowed := isEdited && own.Isolates(s.direction) && h.selectsOnly(&own, s.subject)
+			fits := isNarrowed || isOurs && (isEdited || !h.Leaving && h.mayEdit(&own))
 			if fits && h.selectsAll(&own, s.subject) && !h.selectsOthers(&own, s.subject) {
 				return isolating(withComments(&own), s.direction), true
 			}
