@@ -128,7 +128,10 @@ func TestCorrectionsOnlyMoveQuarantinedCalls(t *testing.T) {
 		{"the other alert is shown", shown(denial("api"), outage("db")), shown(denial("api", "db quarantined")), true},
 		{"a new episode", listed(denial("api", "db quarantined")), listed(denial("api"), episode("db quarantined")), true},
 		{"the earlier episode is shown", shown(denial("api", "db quarantined")), shown(denial("api"), episode("db quarantined")), true},
+		{"later connections move", shown(outage("db quarantined")), shown(outage("db"), denial("db quarantined")), true},
+		{"later connections begin an episode", shown(denial("db quarantined")), shown(denial("db"), episode("db quarantined")), true},
 
+		{"later connections are lost", shown(outage("db quarantined")), shown(outage("db"), denial("api quarantined")), false},
 		{"a new episode without a quarantine", listed(denial("api", "db")), listed(denial("api"), episode("db")), false},
 		{"no episode has the call", shown(denial("api", "db quarantined")), shown(denial("api"), episode("mon quarantined")), false},
 		{"a call is lost", listed(outage("db", "mon"), denial("api")), listed(denial("api", "db quarantined")), false},

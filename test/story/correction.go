@@ -169,6 +169,8 @@ func (d difference) movesCalls(between func(previous, current listedAlert) []lis
 	}
 
 	switch d.subject {
+	case "[].details.edges[].quarantined": // only the later connections of a call have moved
+		return d.got == nil && d.keepsEarlierConnections(between)
 	case "[].details.edges[]":
 		return hasMoved(decodeAs[listedEdge](element))
 	case "[]":
@@ -177,6 +179,24 @@ func (d difference) movesCalls(between func(previous, current listedAlert) []lis
 		return len(a.Details.Edges) > 0 && len(others) == 0 || d.want == nil && d.showsKnownAlert(a, others)
 	}
 	return false
+}
+
+// keepsEarlierConnections reports whether each call that has lost its quarantine in an alert has it in another one.
+func (d difference) keepsEarlierConnections(between func(previous, current listedAlert) []listedEdge) bool {
+	found := false
+	for _, a := range d.previousAlerts {
+		same, score := a.closestOf(filter(d.currentAlerts, func(b listedAlert) bool { return a.likeness(b) > 0 && len(between(a, b)) == 0 }))
+		for _, e := range a.Details.Edges {
+			if score == 0 || !e.Quarantined || !same[0].has(e) || find(same[0].Details.Edges, e.isSameCall).Quarantined {
+				continue
+			}
+			if !slices.ContainsFunc(d.currentAlerts, func(b listedAlert) bool { return slices.ContainsFunc(between(a, b), e.isSameCall) }) {
+				return false
+			}
+			found = true
+		}
+	}
+	return found
 }
 
 // showsKnownAlert reports whether "alerts show" prints an alert instead of an outage of its client whose calls have moved, and
