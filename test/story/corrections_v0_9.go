@@ -312,7 +312,8 @@ var correctionsOfV09 = []*correction{
 		leaves: otherPolicies,
 		explains: func(d difference) bool {
 			want, got := d.texts()
-			return d.in("protect") && d.subject == ".steps[].policies[].metadata.name" && got == want+"-lookups"
+			isSeparate := strings.HasSuffix(got, "-lookups") && want != "" && !strings.HasSuffix(want, "-lookups") // a file may have any name
+			return d.in("protect") && d.subject == ".steps[].policies[].metadata.name" && isSeparate
 		},
 	},
 	{
