@@ -61,41 +61,43 @@ type relabeler struct {
 	state *state.State
 }
 
-// advise returns the commands that restore the labels of a service. It returns nil unless they restore all of its loss.
-func (l relabeler) advise(ctx context.Context, f finding) (list []advice.Advice) {
+// advise returns the commands that restore the labels of a service. It returns nil unless they restore all of its policies.
+// needsMode reports whether the service may still lack its mode afterwards.
+func (l relabeler) advise(ctx context.Context, f finding) (list []advice.Advice, needsMode bool) {
 	r := l.records[f.subject]
 	if len(r.Labels) == 0 {
-		return nil
+		return nil, false
 	}
-	lacks := func(x *identity.Workload) bool {
-		return r.Parts&^protectionOf(l.state, f.subject, []*identity.Workload{x}).active() != 0
-	}
+	protectionOfPod := func(x *identity.Workload) protection { return protectionOf(l.state, f.subject, []*identity.Workload{x}) }
 
 	for _, x := range l.state.View.In(f.Namespace) {
 		isMember := x.Service == f.Service && l.counts(l.state, x)
-		if !isMember || !lacks(x) {
+		if !isMember || r.Parts&^protectionOfPod(x).active() == 0 {
 			continue
 		}
 		if l.state.QuarantineOf(x) != nil { // its user may have followed the advice to take it out of its Services
-			return nil
+			return nil, false
 		}
 		if l.env.Index.IsStray(x) { // it may never have had the labels, and would get the service's calls and permissions
-			return nil
+			return nil, false
 		}
 
 		patch, restored := l.patchFor(r, x), *x
 		restored.Labels = patch.applyTo(x.Labels)
-		if lacks(&restored) || l.needsNewLabels(r, x, restored.Labels) {
-			return nil
+		after := protectionOfPod(&restored)
+		restoresPolicies := after != protectionOfPod(x) && r.Parts&^after.written == 0
+		if !restoresPolicies || l.needsNewLabels(r, x, restored.Labels) {
+			return nil, false
 		}
+		needsMode = needsMode || after.mode != policy.Enforce
 		line := l.command(ctx, x, patch)
 		if line == "" {
-			return nil
+			return nil, false
 		}
 		list = advice.Merge(list, advice.Advice{Command: line, Purpose: advice.Relabel, Services: []string{f.String()}})
 	}
 	slices.SortFunc(list, func(a, b advice.Advice) int { return strings.Compare(a.Command, b.Command) })
-	return list
+	return list, needsMode
 }
 
 // patchFor restores the labels that any policy selects. It removes a label only if a recorded policy rejects it, because the

@@ -133,6 +133,20 @@ func TestAdviceRestoresLabels(t *testing.T) {
 	}
 }
 
+// A renamed service loses its mode with its labels, because they tie it to its former name.
+func TestAdviceRestoresLabelsAndMode(t *testing.T) {
+	r := newDeployment(t)
+	r.stop()
+	r.rollOut(identity.Labels{"app": "redis"})
+	r.start()
+	r.label("shop", map[string]string{"web": "enforce", "api": "enforce"})
+
+	list := r.expect("the labels no longer match Policy shop/db").Details.Advice
+	if len(list) != 2 || list[0].Purpose != advice.Relabel || list[1].Command != "bulkhead mode shop/db enforce" {
+		t.Errorf("got %+v, want the commands that restore the labels and the mode", list)
+	}
+}
+
 func TestLabelsAreNotRestoredIfThatWouldFail(t *testing.T) {
 	for name, happen := range map[string]func(*rig){
 		"the selector of the controller has the new label": func(r *rig) { r.controllers[0].Selector.MatchLabels["app"] = "redis" },

@@ -194,7 +194,7 @@ func (w *Watcher) restoring(ctx context.Context, s *state.State, words directory
 		if canUndo && isSeen(f) {
 			continue
 		}
-		relabeling := labels.advise(ctx, f)
+		relabeling, needsMode := labels.advise(ctx, f)
 		switch {
 		case f.quarantine != "":
 			c := command.Quarantine(f.target().Shown(s.View))
@@ -204,6 +204,9 @@ func (w *Watcher) restoring(ctx context.Context, s *state.State, words directory
 			list = append(list, advice.Advice{Command: c.String(), Purpose: advice.Quarantine, Services: []string{f.String()}})
 		case len(relabeling) > 0:
 			list = append(list, relabeling...)
+			if needsMode {
+				modes = append(modes, f)
+			}
 		case f.lost&^f.now.written == 0:
 			modes = append(modes, f)
 		default:
