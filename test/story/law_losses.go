@@ -47,6 +47,9 @@ func (h *host) lossAlerts() (open []lossAlert) {
 	return open
 }
 
+// newServiceDelay is above the documented time until the daemon knows the protection of a new service.
+const newServiceDelay = 6 * time.Second
+
 // lose is law 16. The removal and its repair are one turn, so the other laws require that the matrix is restored.
 func (p *player) lose(args []string) {
 	c, isCluster := p.engine.(*cluster)
@@ -56,6 +59,9 @@ func (p *player) lose(args []string) {
 
 	// Edits within half a second count as one change, and the undo of this one must not include the previous command.
 	time.Sleep(time.Second - time.Since(p.lastTurn))
+	if args[1] == "pod-label" {
+		time.Sleep(newServiceDelay)
+	}
 	p.flight.close() // the other tool deletes policies in no safe order, which may end the open connections
 
 	var opened []call
@@ -73,6 +79,7 @@ func (p *player) lose(args []string) {
 
 		poll(patience, func() bool { alerts = p.terminal.lossAlerts(); return len(alerts) > 0 })
 		for _, a := range alerts {
+			p.note("  # alert: %s", a.Reason)
 			for _, x := range a.Details.Advice {
 				if x.Purpose == "relabel" {
 					p.note("$ %s", x.Command)
@@ -149,7 +156,7 @@ func (c *cluster) patchAsAdvised(line string) {
 	var namespace, name, patch string
 	_, err := fmt.Sscanf(line, "kubectl -n %s patch deployment %s --type=merge -p %s", &namespace, &name, &patch)
 	must(err)
-	s := c.w.service(namespace + "/" + name)
+	s := find(c.w.running(), func(s *service) bool { return s.project == namespace && s.name == name })
 	c.api.mergePatch(deploymentOf(s), []byte(strings.Trim(patch, "'")))
 	c.followTemplate(s)
 }
