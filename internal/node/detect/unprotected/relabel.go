@@ -68,7 +68,9 @@ func (l relabeler) advise(ctx context.Context, f finding) (list []advice.Advice,
 	if len(r.Labels) == 0 {
 		return nil, false
 	}
-	protectionOfPod := func(x *identity.Workload) protection { return protectionOf(l.state, f.subject, []*identity.Workload{x}) }
+	protectionOfPod := func(x *identity.Workload) protection {
+		return protectionOf(l.state, f.subject, []*identity.Workload{x})
+	}
 
 	for _, x := range l.state.View.In(f.Namespace) {
 		isMember := x.Service == f.Service && l.counts(l.state, x)
