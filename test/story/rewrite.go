@@ -63,7 +63,7 @@ func (p *player) rewrite(args []string) {
 	for _, key := range slices.Sorted(maps.Keys(groups)) {
 		policies := groups[key]
 		if key != "" {
-			policies = rewrites[args[0]](&p.world, policies)
+			policies = withDistinctNames(rewrites[args[0]](&p.world, policies))
 		}
 		documents = append(documents, namesOf(policies, func(o object) string { return string(toJSON(o)) })...)
 	}
@@ -122,6 +122,18 @@ func derive(o object, variant ...any) (derived object) {
 	must(json.Unmarshal(toJSON(o), &derived))
 	metadataOf(derived)["name"] = fmt.Sprintf("p%08x", crc32.ChecksumIEEE(fmt.Append(nil, o["kind"], metadataOf(o)["name"], variant)))
 	return derived
+}
+
+// withDistinctNames renames each policy that has the name of an earlier one, as when a rewrite is repeated.
+func withDistinctNames(policies []object) []object {
+	taken := map[any]bool{}
+	for i := range policies {
+		for taken[metadataOf(policies[i])["name"]] {
+			policies[i] = derive(policies[i], i)
+		}
+		taken[metadataOf(policies[i])["name"]] = true
+	}
+	return policies
 }
 
 // withoutRules is like derive, but leaves out the rules for connections.
