@@ -225,6 +225,30 @@ func TestNarrowingWritesOnlyNeededNetworkPolicies(t *testing.T) {
 	}
 }
 
+func TestNarrowedPolicyKeepsCallsIfNoLabelsSelectTheService(t *testing.T) {
+	ix := identity.NewIndex("n1")
+	for i, labels := range []identity.Labels{{"app": "web"}, {"role": "primary"}, {"role": "replica"}} {
+		name := []string{"web", "db", "db"}[i]
+		ix.Upsert(identity.Workload{
+			ID: fmt.Sprint(name, i), Namespace: "shop", Name: fmt.Sprint(name, "-", i), Service: podEnd(name).Service,
+			Source: identity.SourceInventory, Labels: labels, Addrs: addrs(fmt.Sprint("10.0.0.", i+2)),
+		})
+	}
+	const roles = "podSelector: {matchExpressions: [{key: role, operator: In, values: [primary, replica]}]}"
+	own := native("db", roles+", ingress: [{"+fromWeb+", ports: [{port: 5432}]}]")
+	s := inCluster(t, []flow.Edge{webToDB}, portable("wide", roles+", ingress: [{}]"), own)
+	s.State = (&state.State{View: ix.View()}).With(s.State.Policies, s.State.Modes)
+
+	intent := narrowing(s)
+	parsed, _ := policy.Parse("db", []byte(own))
+	intent.Add = []api.Addition{{Service: "shop/db", YAML: own, Permissions: reasons.Keys(reasons.Allowed(&parsed[0]))}}
+	p, after := patchOf(t, s, api.PatchRequest{Reworks: []api.Rework{intent}, Kubernetes: true})
+	wide := after.Find(policy.Key{Kind: policy.KindNetworkPolicy, Namespace: "shop", Name: "wide"})
+	if got := strandedText(p.Reworked[0].Stranded); got != "" || len(wide.Spec.Ingress) != 1 {
+		t.Errorf("got the stranded calls %q and the rules %+v, want only a rule for web", got, wide.Spec.Ingress)
+	}
+}
+
 func TestHandoverWritesMissingPolicies(t *testing.T) {
 	edges := []flow.Edge{webToDB, cacheToDB, webLookup, webToName, webToHost, webToAPI, webPing, visitor}
 	documents := []string{portable("emptied", "podSelector: {}"+bothTypes), native("web", webRules), native("db", dbRules)}

@@ -133,10 +133,11 @@ func (h *Handover) allows(list []policy.Policy, c policy.Connection, d policy.Di
 // one of a handover. It reports false if no labels select just that service.
 func (h *Handover) home(s *side) (p policy.Policy, selectable bool) {
 	name := validName(s.subject.Service.Name + " " + handoverSuffix)
+	selector, selectable := h.plainSelector(s.subject)
 	for _, d := range directions {
 		for _, own := range h.remaining(h.Writer, &side{subject: s.subject, direction: d}) {
 			isEdited, isOurs := h.indexOf(own.Key()) >= 0, strings.HasPrefix(own.Name, name)
-			isNarrowed := isEdited && own.Isolates(s.direction) && h.selectsOnly(&own, s.subject)
+			isNarrowed := isEdited && own.Isolates(s.direction) && (!selectable || h.selectsOnly(&own, s.subject))
 			fits := isNarrowed || isOurs && (isEdited || !h.Leaving && h.mayEdit(&own))
 			if fits && h.selectsAll(&own, s.subject) && !h.selectsOthers(&own, s.subject) {
 				return isolating(withComments(&own), s.direction), true
@@ -146,7 +147,7 @@ func (h *Handover) home(s *side) (p policy.Policy, selectable bool) {
 
 	p = policy.Policy{Kind: policy.KindNetworkPolicy, Namespace: s.subject.Namespace}
 	p.Name = h.freeName(p.Key(), name, nil)
-	p.Spec.PodSelector, selectable = h.plainSelector(s.subject)
+	p.Spec.PodSelector = selector
 	p.Spec.PolicyTypes = append(p.Spec.PolicyTypes, policyTypes[s.direction])
 	return p, selectable
 }
