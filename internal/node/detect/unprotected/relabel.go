@@ -62,7 +62,7 @@ type relabeler struct {
 }
 
 // advise returns the commands that restore the labels of a service. It returns nil unless they restore all of its policies.
-// needsMode reports whether the service may still lack its mode afterwards.
+// needsMode reports whether the service may still lack its mode afterwards, and setting it at once blocks no call.
 func (l relabeler) advise(ctx context.Context, f finding) (list []advice.Advice, needsMode bool) {
 	r := l.records[f.subject]
 	if len(r.Labels) == 0 {
@@ -72,6 +72,7 @@ func (l relabeler) advise(ctx context.Context, f finding) (list []advice.Advice,
 		return protectionOf(l.state, f.subject, []*identity.Workload{x})
 	}
 
+	wouldBlock := false // the pods keep the wrong labels until a rollout ends
 	for _, x := range l.state.View.In(f.Namespace) {
 		isMember := x.Service == f.Service && l.counts(l.state, x)
 		if !isMember || r.Parts&^protectionOfPod(x).active() == 0 {
@@ -86,12 +87,14 @@ func (l relabeler) advise(ctx context.Context, f finding) (list []advice.Advice,
 
 		patch, restored := l.patchFor(r, x), *x
 		restored.Labels = patch.applyTo(x.Labels)
-		after := protectionOfPod(&restored)
-		restoresPolicies := after != protectionOfPod(x) && r.Parts&^after.written == 0
+		before, after := protectionOfPod(x), protectionOfPod(&restored)
+		helps := r.Parts&^before.written != 0 || after.mode == policy.Enforce
+		restoresPolicies := helps && r.Parts&^after.written == 0
 		if !restoresPolicies || l.needsNewLabels(r, x, restored.Labels) {
 			return nil, false
 		}
 		needsMode = needsMode || after.mode != policy.Enforce
+		wouldBlock = wouldBlock || before.written != 0
 		line := l.command(ctx, x, patch)
 		if line == "" {
 			return nil, false
@@ -99,7 +102,7 @@ func (l relabeler) advise(ctx context.Context, f finding) (list []advice.Advice,
 		list = advice.Merge(list, advice.Advice{Command: line, Purpose: advice.Relabel, Services: []string{f.String()}})
 	}
 	slices.SortFunc(list, func(a, b advice.Advice) int { return strings.Compare(a.Command, b.Command) })
-	return list, needsMode
+	return list, needsMode && !wouldBlock
 }
 
 // patchFor restores the labels that any policy selects. It removes a label only if a recorded policy rejects it, because the

@@ -147,6 +147,34 @@ func TestAdviceRestoresLabelsAndMode(t *testing.T) {
 	}
 }
 
+// The pods with the wrong labels run until the rollout ends, and lack the rules for their calls.
+func TestModeWaitsForTheLabelsOfIsolatedPods(t *testing.T) {
+	r := newDeployment(t)
+	r.object("shop/closed", "podSelector: {}, policyTypes: [Egress]")
+	r.expect()
+	r.stop()
+	r.label("shop", map[string]string{"web": "enforce", "api": "enforce"})
+	r.rollOut(identity.Labels{"app": "redis"})
+	r.start()
+
+	list := r.expect("the labels no longer match Policy shop/db").Details.Advice
+	if len(list) != 1 || list[0].Purpose != advice.Relabel {
+		t.Fatalf("got %+v, want only the command that restores the labels", list)
+	}
+	r.kubectl(list[0].Command)
+	r.expect("restore it: bulkhead mode shop/db enforce;")
+}
+
+func TestLostModeRestoresNoLabels(t *testing.T) {
+	r := newDeployment(t)
+	r.stop()
+	r.label("shop", map[string]string{"web": "enforce", "api": "enforce"})
+	r.rollOut(identity.Labels{"version": "2"})
+	r.object("shop/retired", "podSelector: {matchLabels: {version: '1'}}, policyTypes: [Egress]")
+	r.start()
+	r.expect("restore it: bulkhead mode shop/db enforce;")
+}
+
 func TestLabelsAreNotRestoredIfThatWouldFail(t *testing.T) {
 	for name, happen := range map[string]func(*rig){
 		"the selector of the controller has the new label": func(r *rig) { r.controllers[0].Selector.MatchLabels["app"] = "redis" },
