@@ -264,7 +264,10 @@ func (k *checker) quarantineOpensNothing(t *turn, q *isolation) {
 	}
 	k.require(t, "set", q.set.code == 0, "got %s", q.set.outcome())
 	k.require(t, "lift-finds", !strings.Contains(q.lift.stdout, `"notFound"`), "got %s", q.lift.outcome())
-	asksItself := slices.ContainsFunc(q.service.pods, func(p *pod) bool { return slices.Contains(p.addrs, p.resolver) })
+	asksItself := slices.ContainsFunc(q.service.pods, func(p *pod) bool {
+		isTranslatedAtSocket := q.service.resolves && k.has("bpf-socket") && p.resolver.String() == k.zone.family.dnsService
+		return slices.Contains(p.addrs, p.resolver) || isTranslatedAtSocket
+	})
 	for _, x := range sortedCalls(q.sent) {
 		if x.port == lookup && x.client == q.service.id && asksItself { // that query does not leave the container
 			continue
