@@ -227,6 +227,10 @@ func (d difference) acknowledgesMore(kind string) bool {
 		return false
 	}
 	want, got := decodeEach(d.previous.stdout), decodeEach(d.current.stdout)
+	if !strings.Contains(d.previous.stdout, `"id"`) { // as with v0.7.0
+		addIDs(want, d.previous.args)
+		addIDs(got, d.current.args)
+	}
 	isMore := false
 	for _, newKind := range []string{"emergency", "unprotected"} {
 		former, now := withoutKind(want, newKind, d.previousAlerts), withoutKind(got, newKind, d.currentAlerts)
@@ -235,6 +239,15 @@ func (d difference) acknowledgesMore(kind string) bool {
 		}
 	}
 	return isMore && len(compareLists("", want, got)) == 0
+}
+
+// addIDs gives each result of "alerts ack" that lacks an ID that of its argument.
+func addIDs(results []any, args []string) {
+	for i, result := range results {
+		if o, isObject := result.(object); isObject && i < len(args) && o["id"] == nil {
+			o["id"] = args[i]
+		}
+	}
 }
 
 // withoutKind returns the results that are not about the alerts of a kind.

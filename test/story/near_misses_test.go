@@ -180,6 +180,9 @@ func TestAcknowledgingANewKindExcusesNothingElse(t *testing.T) {
 	checkPairs(t, []playPair{
 		{"a loss of protection", previous, current("unprotected", one+other), true},
 		{"the emergency switch", previous, current("emergency", one+other), true},
+		{"results without IDs", printing("alerts ack abc123", `{"alerts":1}`), current("emergency", `{"alerts":1}{"alerts":1}`), true},
+		{"results that gain IDs", printing("alerts ack abc123", `{"alerts":1}`), current("emergency", one+other), true},
+		{"a denial without its ID", printing("alerts ack abc123", `{"alerts":1}`), current("denied", `{"alerts":1}{"alerts":1}`), false},
 		{"another denial", previous, current("denied", one+other), false},
 		{"another number", previous, current("unprotected", `{"id":"abc123","alerts":2}`+other), false},
 		{"a lost field", previous, current("unprotected", `{"id":"abc123"}`+other), false},
