@@ -7,6 +7,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
+	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -96,6 +97,10 @@ func (w *Watcher) findings(ctx context.Context, s *state.State, running members)
 			if declared := f.lost & w.declared(ctx, read, f, workloads[0]); declared != 0 {
 				w.accept(sub, r.Parts&^declared)
 				f.lost &^= declared
+				if f.lost != 0 && !w.hasLastedSinceLastCause(&f) { // the command may have begun the difference
+					waiting = true
+					continue
+				}
 			}
 			if r = w.records[sub]; f.lost&^f.now.written&^r.Missing != 0 {
 				r.Missing |= f.lost &^ f.now.written
@@ -134,6 +139,14 @@ func (w *Watcher) hasLasted(f *finding) bool {
 		f.began = l.causes[0].at
 	}
 	return w.records[f.subject].Alert.Kind == f.kind || !now.Before(l.since.Add(settleTime))
+}
+
+// hasLastedSinceLastCause is like hasLasted, but no longer counts the time before the latest cause of a finding.
+func (w *Watcher) hasLastedSinceLastCause(f *finding) bool {
+	if l := w.lapseOf(f.subject); len(l.causes) > 0 {
+		l.since = ordered.Later(l.since, l.causes[len(l.causes)-1].at)
+	}
+	return w.hasLasted(f)
 }
 
 // declared returns the parts that commands have taken without a change that this daemon has seen them make.

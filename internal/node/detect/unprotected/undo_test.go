@@ -2,6 +2,7 @@ package unprotected_test
 
 import (
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -198,4 +199,28 @@ func TestUndoRestoresTheLossAndNothingElse(t *testing.T) {
 			r.expect(tt.want)
 		})
 	}
+}
+
+// The difference that a command has caused must not shorten the wait for a later loss, or the alert is sent with only some
+// of its services.
+func TestCommandDoesNotHastenAnAlert(t *testing.T) {
+	r := newRig(t, inKubernetes)
+	r.run("shop/db shop/web")
+	r.object("shop/db", "podSelector: {matchLabels: {app: db}}, policyTypes: [Ingress]")
+	r.object("shop/web", "podSelector: {matchLabels: {app: web}}, policyTypes: [Ingress]")
+	r.object("shop/web-egress", "podSelector: {matchLabels: {app: web}}, policyTypes: [Egress]")
+	r.label("shop", enforce)
+	r.expect()
+
+	r.command("shop/web-egress", "")
+	r.pass(5 * time.Second)
+	r.object("shop/web", "")
+	r.object("shop/db", "")
+	for range 6 {
+		r.pass(5 * time.Second)
+		if len(r.alerts) > 0 && !strings.Contains(r.alerts[0].Reason, "shop/db, shop/web lost") {
+			t.Fatalf("got %q, want both services from the start", r.alerts[0].Reason)
+		}
+	}
+	r.expect("shop/db, shop/web lost the isolation of ingress")
 }
