@@ -30,8 +30,8 @@ func (g *generator) losses(d dice) []string {
 
 // A lossAlert is an open alert of the kind unprotected.
 type lossAlert struct {
-	Reason  string
-	Details struct {
+	Reason, Severity string
+	Details          struct {
 		Acked  string
 		Advice []advice
 	}
@@ -49,6 +49,11 @@ func (h *host) lossAlerts() (open []lossAlert) {
 
 // newServiceDelay is above the documented time until the daemon knows the protection of a new service.
 const newServiceDelay = 6 * time.Second
+
+// highLossAlerts omits the alerts about new services, which have another cause.
+func (h *host) highLossAlerts() []lossAlert {
+	return filter(h.lossAlerts(), func(a lossAlert) bool { return a.Severity == "high" })
+}
 
 // lose is law 16. The removal and its repair are one turn, so the other laws require that the matrix is restored.
 func (p *player) lose(args []string) {
@@ -74,10 +79,13 @@ func (p *player) lose(args []string) {
 		during := p.observe(t.before)
 		opened = filter(t.before.changed(during), func(x call) bool { return t.before.verdicts[x].passes == no && during.verdicts[x].passes == yes })
 		if len(opened) == 0 {
+			if args[1] == "pod-label" { // no advice will restore it, and later steps rely on the labels that they deploy
+				c.labelFirstDeployment(args[0], "")
+			}
 			return
 		}
 
-		poll(patience, func() bool { alerts = p.terminal.lossAlerts(); return len(alerts) > 0 })
+		poll(patience, func() bool { alerts = p.terminal.highLossAlerts(); return len(alerts) > 0 })
 		for _, a := range alerts {
 			p.note("  # alert: %s", a.Reason)
 			for _, x := range a.Details.Advice {
@@ -101,17 +109,15 @@ func (p *player) lose(args []string) {
 			k.require(t, "remedy-runs", c.code == 0, "got %s", c.outcome())
 		}
 		k.require(t, "remedy-restores", t.before.same(t.after), "%v differ after the advice of %q", t.before.changed(t.after), alerts[0].Reason)
-		k.require(t, "alert-ends", poll(patience, func() bool { return len(p.terminal.lossAlerts()) == 0 }), "%q is still open", alerts[0].Reason)
+		k.require(t, "alert-ends", poll(patience, func() bool { return len(p.terminal.highLossAlerts()) == 0 }), "%q is still open", alerts[0].Reason)
 	})
 }
 
 // removeProtection removes one kind of setting from a namespace. The server has no controller that could delete the
 // namespace itself, so that is imitated by removing all three.
 func (c *cluster) removeProtection(project, what string) {
-	if what == "pod-label" { // of the first Deployment
-		if s := find(c.w.running(), func(s *service) bool { return s.project == project && !s.job && !s.stateful }); s != nil {
-			c.changeTemplate(s)
-		}
+	if what == "pod-label" {
+		c.labelFirstDeployment(project, "-renamed")
 		return
 	}
 
@@ -133,13 +139,17 @@ func (c *cluster) removeProtection(project, what string) {
 	must(c.api.do(http.MethodPut, pathOf(o), o, nil))
 }
 
-// changeTemplate gives a service a Deployment whose template has another label app than its pods had.
-func (c *cluster) changeTemplate(s *service) {
+// labelFirstDeployment rolls out the first Deployment of a project with a suffix to its label app, which policies select.
+func (c *cluster) labelFirstDeployment(project, suffix string) {
+	s := find(c.w.running(), func(s *service) bool { return s.project == project && !s.job && !s.stateful })
+	if s == nil {
+		return
+	}
 	o := deploymentOf(s)
 	o["spec"] = object{
 		"selector": object{"matchLabels": object{"tier": s.tier}},
 		"template": object{
-			"metadata": object{"labels": object{"app": s.app + "-renamed", "tier": s.tier}},
+			"metadata": object{"labels": object{"app": s.app + suffix, "tier": s.tier}},
 			"spec":     object{"containers": []object{{"name": "main", "image": "main"}}},
 		},
 	}
