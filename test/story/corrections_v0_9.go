@@ -8,6 +8,15 @@ import (
 // correctionsOfV09 are the results that v0.9.0 has corrected.
 var correctionsOfV09 = []*correction{
 	{
+		since: "v0.9.0", commands: "`alerts`, `graph`",
+		result: "Daemons send no gossip to the address of a deleted node. A pod that gets this address no longer has calls and alerts on the gossip port.",
+		leaves: otherVerdicts, // a later step may decide those calls
+		explains: func(d difference) bool {
+			isOfOutput := d.isOfJSON() || d.in("alerts show") && d.exits(0, exitError)
+			return isOfOutput && hasGossipCall(d.previousAlerts) && !hasGossipCall(d.currentAlerts)
+		},
+	},
+	{
 		since: "v0.9.0", commands: "`protect`",
 		result: "After the answer `nobody` for a port that nodes do not forward, a rule for nodes no longer causes exit code 4 and the advice to deny `world`.",
 	},
