@@ -120,8 +120,9 @@ func (l *Tracker) shared() (lives [buckets][]Life, sums []uint64) {
 	defer l.mu.Unlock()
 	sums = make([]uint64, buckets)
 	for k, life := range l.lives {
-		_, isMember := members[life.Node]
-		if l.present[life.Node] != k && (!life.Born.IsZero() || !isMember) {
+		alive, isMember := members[life.Node]
+		isRunning := alive && l.present[life.Node] == k
+		if !isRunning && (!life.Born.IsZero() || !isMember) {
 			b := hash(life.Node+life.Born.UTC().String()) % buckets
 			lives[b] = append(lives[b], life)
 			sums[b] ^= life.sum()

@@ -4,6 +4,7 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -18,6 +19,8 @@ const (
 	sendEvery = 30 * time.Second
 	// maxPause is the longest time between two comparisons, and between two attempts to reach a node.
 	maxPause = 5 * time.Minute
+	// stepWait is how long a round waits for an exchange, which then continues in the background.
+	stepWait = 500 * time.Millisecond
 	// lastSend limits the delay of a stop.
 	lastSend = 2 * time.Second
 )
@@ -32,6 +35,24 @@ type rounds struct {
 
 	pulls     backoff
 	greetings map[string]backoff // of the members that have not answered
+
+	exchanges sync.WaitGroup // each ends by its deadline
+}
+
+// exchange calls do, and reports whether it has returned in time. A node that has just lost its network hangs until
+// [fanout.Deadline], and by then this node may have ended without having sent its summary to the others.
+func (r *rounds) exchange(wait time.Duration, do func()) (returned bool) {
+	done := make(chan struct{})
+	r.exchanges.Go(func() {
+		defer close(done)
+		do()
+	})
+	select {
+	case <-done:
+		return true
+	case <-time.After(wait):
+		return false
+	}
 }
 
 // backoff doubles a pause. The zero value is due.
@@ -40,11 +61,11 @@ type backoff struct {
 	pause time.Duration
 }
 
-func (b *backoff) due(now time.Time) bool {
+func (b *backoff) due(now time.Time, firstPause time.Duration) bool {
 	if now.Before(b.next) && b.next.Sub(now) <= maxPause {
 		return false
 	}
-	b.pause = min(max(2*b.pause, roundEvery), maxPause)
+	b.pause = min(max(2*b.pause, firstPause), maxPause)
 	b.next = now.Add(b.pause)
 	return true
 }
@@ -59,8 +80,8 @@ func (l *Tracker) Run(ctx context.Context) error {
 			return nil
 		}
 	}
-	l.round(ctx)
-	_ = routine.Every(ctx, roundEvery, func() { l.round(ctx) })
+	l.round(ctx, stepWait)
+	_ = routine.Every(ctx, roundEvery, func() { l.round(ctx, stepWait) })
 	l.stop(ctx)
 	return nil
 }
@@ -71,43 +92,46 @@ func (l *Tracker) isEnabled() bool {
 
 func (l *Tracker) stop(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), lastSend)
-	defer cancel()
 	members := l.members()
 	if len(l.rounds.replicas) == 0 { // it may have joined after the last round
 		l.rounds.greetings = nil
-		briefly, cancel := context.WithTimeout(ctx, lastSend/4) // a member that hangs must leave time for the summary
-		defer cancel()
-		l.greet(briefly, members)
+		l.greet(ctx, members, stepWait)
 	}
-	l.sendSummary(ctx, members, true)
+	l.sendSummary(ctx, members, true, lastSend)
+	cancel()
+	l.rounds.exchanges.Wait()
 	l.save()
 }
 
-func (l *Tracker) round(ctx context.Context) {
+// round waits for each of its exchanges for a limited time.
+func (l *Tracker) round(ctx context.Context, wait time.Duration) {
 	r, members := &l.rounds, l.members()
 	if !maps.Equal(members, r.members) {
 		r.members, r.pulls = members, backoff{}
 	}
-	l.greet(ctx, members)
+	l.greet(ctx, members, wait)
 	l.witness(members)
-	l.pullEnded(ctx, members)
-	l.sendSummary(ctx, members, false)
-	if r.pulls.due(l.now()) {
-		l.pullAny(ctx)
-		_ = l.add(nil) // for the expiry
-		l.save()
+	r.exchange(wait, func() { l.pullEnded(ctx, members) })
+	l.sendSummary(ctx, members, false, wait)
+	if r.pulls.due(l.now(), roundEvery) {
+		r.exchange(wait, func() {
+			l.pullAny(ctx)
+			_ = l.add(nil) // for the expiry
+			l.save()
+		})
 	}
 }
 
-// greet introduces this node to the members whose lives are unknown. Earlier releases do not answer.
-func (l *Tracker) greet(ctx context.Context, members map[string]bool) {
+// greet introduces this node to the members whose lives are unknown. Earlier releases do not answer. A member that
+// is not ready yet greets this node later.
+func (l *Tracker) greet(ctx context.Context, members map[string]bool, wait time.Duration) {
 	var due []string
 	waiting := map[string]backoff{}
 	l.mu.Lock()
 	for node, alive := range members {
 		if _, answers := l.present[node]; alive && !answers && node != l.env.Config.Node {
 			b := l.rounds.greetings[node]
-			if b.due(l.now()) {
+			if b.due(l.now(), fanout.Deadline) {
 				due = append(due, node)
 			}
 			waiting[node] = b
@@ -117,11 +141,13 @@ func (l *Tracker) greet(ctx context.Context, members map[string]bool) {
 
 	l.rounds.greetings = waiting
 	m := message{Born: l.history.Progress().Born}
-	fanout.Each(ctx, due, func(ctx context.Context, node string) { _ = l.send(ctx, node, m) }) // it stays in waiting
+	l.rounds.exchange(wait, func() {
+		fanout.Each(ctx, due, func(ctx context.Context, node string) { _ = l.send(ctx, node, m) }) // it stays in waiting
+	})
 }
 
 // sendSummary brings the replicas up to date.
-func (l *Tracker) sendSummary(ctx context.Context, members map[string]bool, last bool) {
+func (l *Tracker) sendSummary(ctx context.Context, members map[string]bool, last bool, wait time.Duration) {
 	r, now, progress := &l.rounds, l.now(), l.history.Progress()
 	l.mu.Lock()
 	answering := maps.Clone(members)
@@ -140,13 +166,15 @@ func (l *Tracker) sendSummary(ctx context.Context, members map[string]bool, last
 	}
 
 	var failed atomic.Bool
-	fanout.Each(ctx, replicas, func(ctx context.Context, node string) {
-		if l.send(ctx, node, message{progress.Born, next, last}) != nil {
-			failed.Store(true)
-		}
+	returned := r.exchange(wait, func() {
+		fanout.Each(ctx, replicas, func(ctx context.Context, node string) {
+			if l.send(ctx, node, message{progress.Born, next, last}) != nil {
+				failed.Store(true)
+			}
+		})
 	})
 	r.summary, r.revision, r.replicas = next, progress.Revision, replicas
-	if failed.Load() {
+	if !returned || failed.Load() {
 		r.replicas = nil
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -74,7 +75,10 @@ func (t transport) Ask(ctx context.Context, name, what string, body []byte) ([]b
 }
 
 // besideHungNode adds a member that never answers.
-type besideHungNode struct{ transport }
+type besideHungNode struct {
+	transport
+	gaveUp *atomic.Bool // a call to it has ended
+}
 
 func (t besideHungNode) Peers() (alive, down []string) {
 	alive, down = t.transport.Peers()
@@ -84,6 +88,7 @@ func (t besideHungNode) Peers() (alive, down []string) {
 func (t besideHungNode) Ask(ctx context.Context, name, what string, body []byte) ([]byte, error) {
 	if name == "hung" {
 		<-ctx.Done()
+		t.gaveUp.Store(true)
 	}
 	if err := ctx.Err(); err != nil {
 		return nil, err
@@ -116,7 +121,7 @@ func (c *cluster) at(minutes int) *cluster {
 	c.now = minute(minutes)
 	for range 2 {
 		for _, name := range slices.Sorted(maps.Keys(c.alive)) {
-			c.alive[name].RemovedNodes.Round(c.t.Context())
+			c.alive[name].RemovedNodes.Round(c.t.Context(), time.Minute)
 		}
 	}
 	return c

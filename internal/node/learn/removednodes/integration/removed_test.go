@@ -1,12 +1,14 @@
 package integration
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 	"net/netip"
 	"os"
 	"path/filepath"
 	"slices"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -122,12 +124,40 @@ func TestNodeLeavesBeforeItsFirstRound(t *testing.T) {
 	c := newCluster(t, "", "a")
 	c.run("a", "db", false)
 	c.at(10).start("b", t.TempDir())
-	c.alive["b"].Hub.Connect(besideHungNode{transport{c, "b"}})
+	c.alive["b"].Hub.Connect(besideHungNode{transport{c, "b"}, new(atomic.Bool)})
 	end := c.run("b", "db", false)
 	c.now = minute(11)
 	end()
 	c.leave("b")
 	c.at(20).reports("a", "shop/db", "0-20 enforced", "10-11 b removed")
+}
+
+// A node hands its summary and those of removed nodes to a new one while a call to a third node still hangs.
+func TestHungNodeDelaysNoOther(t *testing.T) {
+	c := newCluster(t, "", "a", "b")
+	c.run("a", "web", false)
+	endDB := c.run("b", "db", false)
+	c.at(10)
+	endDB()
+	c.leave("b")
+	c.start("c", t.TempDir())
+
+	a, next, gaveUp := c.alive["a"].RemovedNodes, c.alive["c"].RemovedNodes, new(atomic.Bool)
+	c.alive["a"].Hub.Connect(besideHungNode{transport{c, "a"}, gaveUp})
+	next.Round(t.Context(), time.Minute)
+	ctx, cancel := context.WithCancel(t.Context())
+	for !next.HasSummaryOf("a") && !gaveUp.Load() {
+		a.Round(ctx, 10*time.Millisecond)
+	}
+	if gaveUp.Load() {
+		t.Error("the node has waited for the one that hangs")
+	}
+	cancel()
+	a.AwaitExchanges()
+
+	delete(c.alive, "a")
+	c.at(10).reports("c", "shop/db", "0-10 enforced", "0-10 b removed")
+	c.reports("c", "shop/web", "0-10 enforced", "0-10 a removed")
 }
 
 func TestAdoptedPodOfNewNode(t *testing.T) {
