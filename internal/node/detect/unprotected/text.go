@@ -54,7 +54,7 @@ func (w *Watcher) alertOf(ctx context.Context, s *state.State, e episode, group 
 		}
 		if has(advice.Relabel) {
 			label = "restore the labels in their source, which Argo CD or Flux would apply again; " +
-				"this command restores them now, and replaces the pods if it patches a template: "
+				"to restore them now, which replaces the pods of a patched template: "
 		}
 		if has(advice.Protect) {
 			label = "restore the missing policies from their source, or write new ones: "
