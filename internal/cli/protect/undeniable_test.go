@@ -94,3 +94,29 @@ func TestLongRefusalAdvisesOnlyDenialsThatWork(t *testing.T) {
 		t.Errorf("got %d obstacles, want %d and no advice to deny:\n%s", got, names, out)
 	}
 }
+
+func TestLongGenerateAdvisesOnlyDenialsThatWork(t *testing.T) {
+	const names = 40
+	s := newShop(t, call{"shop/api", "shop/db", 443})
+	servers := []string{"shop/db"} // the only one that a Deny rule can name
+	for i := range names {
+		servers = append(servers, fmt.Sprintf("host%d.example", i))
+		s.dialByName(servers[i+1])
+	}
+	s.apply("enforce", nativePolicy("all", defaultDeny))
+	for _, server := range servers {
+		s.command("allow shop/api " + server + " 443")
+	}
+	s.apply("enforce", nativePolicy("all", defaultDeny+", ingress: [{}], egress: [{}]"))
+	for _, server := range servers {
+		s.refuseByAPI(call{"shop/api", server, 443})
+	}
+
+	out, err := s.execute("", strings.Fields("policy generate -n shop"))
+	s.check(err)
+	for text, want := range map[string]int{"the next protect removes its rule": names, "bulkhead deny": 1, "bulkhead deny shop/api shop/db": 1} {
+		if got := strings.Count(out, text); got != want {
+			t.Errorf("got %q %d times, want %d:\n%s", text, got, want, out)
+		}
+	}
+}
