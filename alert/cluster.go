@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/bulkhead-firewall/bulkhead/internal/text/advice"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -35,11 +37,13 @@ func (m Misconduct) Alert(node string) Alert {
 		from = fmt.Sprintf("node %q", m.Other)
 	}
 	a.Reason = fmt.Sprintf("from %s: %s; refused, nothing was changed", from, m.What)
-	a.Advice = "treat that node as compromised: investigate it, " +
-		"rotate the cluster key without it (bulkhead cluster keys), then run bulkhead cluster forget"
 	if m.Mistaken {
 		a.Severity = High
 		a.Advice = "compare the configuration of the named nodes; if it is correct, treat the claiming node as compromised"
+		return a
 	}
+	a.Advice = "treat that node as compromised: investigate it, " +
+		"rotate the cluster key without it (" + a.Suggest(command.KeysHelp(), advice.Inspect) + "), " +
+		"and then remove it (" + a.Suggest(command.ForgetNodeHelp(), advice.Inspect) + ")"
 	return a
 }

@@ -242,7 +242,7 @@ func (s *State) Pin(node string, key ed25519.PublicKey) error {
 	if have, ok := s.pins[node]; ok {
 		if !have.Equal(key) {
 			return fmt.Errorf("gossip: node %q presents a different key: %w; "+
-				"if it was reinstalled, forget the node first: %s", node, errImpostor, command.ForgetNode(node))
+				"if it was reinstalled, forget the node first; see: %s", node, errImpostor, command.ForgetNodeHelp())
 		}
 		return nil
 	}

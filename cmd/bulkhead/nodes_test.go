@@ -68,7 +68,8 @@ func TestMissingNodes(t *testing.T) {
 		code      int
 		want, not string
 	}{
-		{"status", 0, "no answer  n3: it is down", ""},
+		{"status", 0, "no answer  n3: it is down\n           to find the cause: bulkhead doctor\n", ""},
+		{"status -o json", 0, `"kind": "missing"`, ""},
 		{"status", 0, "EMERGENCY  the emergency switch is on", ""},
 		{"doctor", 1, "n2: shop/db-0 runs without rules", ""},
 		{"doctor", 1, "not checked: no answer from n3", ""},

@@ -39,7 +39,9 @@ func TestSuggestedCommandsAreValid(t *testing.T) {
 	}
 	for _, m := range commands {
 		var out bytes.Buffer
-		if run(t.Context(), strings.Fields(string(m[1])), strings.NewReader(""), &out, &out); !strings.Contains(out.String(), "absent.sock") {
+		code := run(t.Context(), strings.Fields(string(m[1])), strings.NewReader(""), &out, &out)
+		isHelp := code == 0 && bytes.HasSuffix(m[1], []byte(" --help"))
+		if !isHelp && !strings.Contains(out.String(), "absent.sock") {
 			t.Errorf("bulkhead %s: %s", m[1], &out)
 		}
 	}

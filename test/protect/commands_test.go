@@ -57,6 +57,8 @@ func runEveryKind(s *shop, namespace string) {
 		{command.Protect("shop/db"), 4, "shop/db"},
 		{command.Mode("shop/web", "learn"), 0, "learn"},
 		{command.ForgetFlows("shop/web").Yes(), 0, "removed"},
+		{command.ForgetNodeHelp(), 0, "lose their identity"},
+		{command.KeysHelp(), 0, "cluster keys"},
 
 		// The lab has one node and no unprotected container, so the daemon's refusal shows that the name arrived.
 		{command.Adopt("shop/gone"), 1, "shop/gone"},

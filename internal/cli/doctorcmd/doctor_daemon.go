@@ -10,6 +10,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/apirow"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/advice"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 )
 
@@ -84,7 +85,7 @@ func (d *doctor) outages(s api.Status) {
 	for _, n := range s.Down {
 		do := remedy + command.AllModes("learn").String()
 		if slices.ContainsFunc(s.Missing, func(m api.MissingNode) bool { return m.Node == n.Node && m.Forgotten }) {
-			do = "the node was forgotten; to let it rejoin: " + command.ReadmitNode(n.Node).String()
+			do = advice.ToReadmit + command.ReadmitNode(n.Node).String()
 		}
 		d.report(checkFail, "daemon", do, "%s", cli.DownText(n))
 	}

@@ -44,7 +44,7 @@ func TestNodesThatUseNRI(t *testing.T) {
 }
 
 func TestRemedyForDeadNode(t *testing.T) {
-	for kubernetes, want := range map[bool]string{true: ": kubectl delete node NODE", false: ": bulkhead cluster forget NODE"} {
+	for kubernetes, want := range map[bool]string{true: "Kubernetes no longer has it", false: ": bulkhead cluster forget --help"} {
 		d := doctor{kubernetes: kubernetes}
 		d.cluster(&api.Members{}, []api.MissingNode{{Node: "n4", Reason: "it is down"}})
 		if got := d.findings[0].Do; !strings.HasSuffix(got, want) {

@@ -43,7 +43,10 @@ func (d *doctor) nodes(nodes []api.NodeStatus) {
 }
 
 func (d *doctor) cluster(m *api.Members, missing []api.MissingNode) {
-	remedy := "bulkhead cluster status; if they will not return: " + command.RemoveNode("NODE", d.kubernetes)
+	remedy := "bulkhead cluster status; if they will not return, see: " + command.ForgetNodeHelp().String()
+	if d.kubernetes {
+		remedy = "bulkhead cluster status; a node is missing until its daemon answers, or Kubernetes no longer has it"
+	}
 	for _, line := range cli.MissingLines(missing) {
 		d.report(checkWarn, "cluster", remedy, "not checked: no answer from %s", line)
 	}

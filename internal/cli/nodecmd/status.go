@@ -54,6 +54,8 @@ const (
 	noticeDegraded    = "degraded"    // workloads with an error or without a guard
 	noticePending     = "pending"     // the change that waits for confirmation
 	noticeQuarantines = "quarantines" // those that users have set for no alert; it has one command for each
+	noticeMissing     = "missing"     // nodes that do not answer, and are not forgotten
+	noticeForgotten   = "forgotten"   // nodes whose daemons the cluster refuses; it has one command for each
 )
 
 // notice returns the count and the command of a notice, or 0 if the result has none of that kind.
@@ -83,6 +85,7 @@ func (a *app) statusResult(ctx context.Context) (StatusResult, error) {
 	}
 	r.addUnprotected(a.Platform())
 	r.addNotices(a.Platform())
+	r.addReadmissions(a.Platform())
 	if len(s.Quarantines) > 0 {
 		list, _ := a.Client().Quarantines(ctx) // the sentences of the daemon have the commands too
 		r.addReleases(a.Platform(), list.Quarantines)
@@ -102,6 +105,18 @@ func (r *StatusResult) addReleases(p cli.Platform, list []api.Quarantine) {
 			release.Services = []string{q.Name}
 		}
 		n.Advice = append(n.Advice, release)
+	}
+	if n.Count = len(n.Advice); n.Count > 0 {
+		r.Notices = append(r.Notices, n)
+	}
+}
+
+func (r *StatusResult) addReadmissions(p cli.Platform) {
+	n := notice{Kind: noticeForgotten}
+	for _, m := range r.Missing {
+		if m.Forgotten {
+			n.Advice = append(n.Advice, advice.Advice{Command: p.Invoked(command.ReadmitNode(m.Node).String()), Purpose: advice.Readmit})
+		}
 	}
 	if n.Count = len(n.Advice); n.Count > 0 {
 		r.Notices = append(r.Notices, n)
@@ -145,7 +160,12 @@ func (r *StatusResult) addNotices(p cli.Platform) {
 		add(noticeNoRules, r.Protection[api.ProtectionNone], advice.Inspect, "bulkhead workloads -A")
 	}
 
-	var adoptable, degraded int
+	var adoptable, degraded, missing int
+	for _, m := range r.Missing {
+		if !m.Forgotten {
+			missing++
+		}
+	}
 	for _, u := range r.Unprotected {
 		if !u.HostNetwork {
 			adoptable++
@@ -156,4 +176,5 @@ func (r *StatusResult) addNotices(p cli.Platform) {
 	}
 	add(noticeAdoptable, adoptable, advice.Inspect, "bulkhead adopt")
 	add(noticeDegraded, degraded, advice.Inspect, command.Doctor("").String())
+	add(noticeMissing, missing, advice.Inspect, command.Doctor("").String())
 }

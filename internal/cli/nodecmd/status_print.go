@@ -199,7 +199,17 @@ func printNodes(v, totals cli.View, r *StatusResult) {
 	for _, line := range cli.MissingLines(r.Missing) {
 		v.Line("no answer  %s", v.Invoked(line))
 	}
+	for _, n := range r.Notices {
+		if intro := missingIntros[n.Kind]; intro != "" {
+			for _, a := range n.Advice {
+				v.Verbatim("           "+intro, a.Command)
+			}
+		}
+	}
 }
+
+// missingIntros introduce the commands of the notices about nodes that do not answer.
+var missingIntros = map[string]string{noticeMissing: "to find the cause: ", noticeForgotten: advice.ToReadmit}
 
 // printOutages prints the nodes whose workloads have no daemon, and the containers that cannot start.
 func printOutages(v cli.View, s api.Status) {

@@ -37,7 +37,10 @@ func (r *Run) blockerFor(ctx context.Context, step *Step, p *api.Preview, servic
 	case breaksLookup:
 		return Blocker{Risk: RiskBreaks, Reason: "the change would " + quote.Text(would), Remedies: r.lookupRemedies(step, *c.Call)}
 	case incomplete:
-		return Blocker{Risk: RiskIncomplete, Reason: "the preview is incomplete: " + c.Cause}
+		b = Blocker{Risk: RiskIncomplete, Reason: "the preview is incomplete: " + c.Cause}
+		if !f.Team { // it names the nodes that are missing or full, and the next step for each
+			b.Advice = []advice.Advice{advice.Inspecting("bulkhead status")}
+		}
 	case liftsDenial:
 		b.Remedies = remedies(r.allow(*c.Call))
 		if step.Action == Promote || step.Action == Narrow { // a denial also covers what the shadows would allow

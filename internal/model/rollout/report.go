@@ -76,8 +76,8 @@ type Blocker struct {
 	Remedies        // any one of them clears it
 	Question string `json:"question,omitempty"` // the ID of the question whose answer clears it
 
-	Edge   api.Edge `json:"-"` // the edge that the blocker is about, if any
-	IfGone bool     `json:"-"` // its commands are only for a service that will not run again
+	Edge   api.Edge `json:"-"`                // the edge that the blocker is about, if any
+	IfGone bool     `json:"ifGone,omitempty"` // its commands are only for a service that will not run again
 
 	state string   // the protection status of an enforced service that it blocks, unless that is open
 	said  Sentence // the advice within its reason

@@ -73,7 +73,7 @@ func (m *Modes) defaultOverride() string {
 		return SwitchOverride
 	}
 	return fmt.Sprintf("a mode set by command (bulkhead mode --all %s) overrides all mode labels and chart values; "+
-		"remove it: bulkhead mode --all default", m.Default)
+		"to remove it, see: bulkhead mode --help", m.Default)
 }
 
 // Override explains why a service does not have the mode that Kubernetes declares, or returns "".

@@ -7,6 +7,9 @@ import "slices"
 // Undeniable explains why a result does not advise "deny" for a call.
 const Undeniable = "a denial would not reliably block it"
 
+// ToReadmit introduces a command with the purpose [Readmit]. A node may have been forgotten to keep it out.
+const ToReadmit = "if the forgotten node should rejoin the cluster: "
+
 // Advice is a command that does what its purpose states, and nothing else.
 type Advice struct {
 	Command string  `json:"command"` // one line for a shell, without placeholders
@@ -20,6 +23,9 @@ type Advice struct {
 	// MayBlock has further calls that a denial stops as long as they lead to the same address as when they were last seen.
 	MayBlock []Call `json:"mayBlock,omitempty"`
 }
+
+// Inspecting returns the advice to run a command that only prints information.
+func Inspecting(command string) Advice { return Advice{Command: command, Purpose: Inspect} }
 
 // Merge appends the advice whose command a list lacks. It does not modify the list's array, which copies may share.
 func Merge(list []Advice, more ...Advice) []Advice {
@@ -53,6 +59,7 @@ const (
 
 	Restart Purpose = "restart" // restarts Services, after which all their calls still pass
 	Repair  Purpose = "repair"  // repairs a node or the installation, and changes no policy or mode
+	Readmit Purpose = "readmit" // lets a forgotten node rejoin the cluster, and changes no policy or mode
 )
 
 // Call is a kind of connection, or the lookup of a name. An end is a service, a DNS name, an address or a network.

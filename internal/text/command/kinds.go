@@ -5,8 +5,6 @@ import (
 	"slices"
 	"strconv"
 	"time"
-
-	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 )
 
 // Kind is the path of a command in the command tree.
@@ -43,6 +41,7 @@ var (
 	kindGenerate    = kind("policy generate")
 	kindShadow      = kind("policy shadow")
 	kindForgetNode  = kind("cluster forget")
+	kindKeys        = kind("cluster keys")
 )
 
 // Call names connections from a client to a server. An end is a service, a DNS name, an address or "world".
@@ -201,17 +200,15 @@ func Generate(service string) Command { return of(kindGenerate).Option("--servic
 // Shadow lists the calls that the shadow of a policy would deny.
 func Shadow(policy string) Command { return of(kindShadow, policy) }
 
-// ForgetNode removes a node from the cluster.
+// ForgetNode removes a node from the cluster. It is no advice, because the node may only have lost its daemon: its
+// workloads would lose their identity, and its daemon could not return.
 func ForgetNode(node string) Command { return of(kindForgetNode, node) }
+
+// ForgetNodeHelp explains how to remove a node from the cluster, and what that does.
+func ForgetNodeHelp() Command { return of(kindForgetNode).Flag("--help") }
+
+// KeysHelp explains how to replace the key of the cluster.
+func KeysHelp() Command { return of(kindKeys).Flag("--help") }
 
 // ReadmitNode allows a forgotten node to rejoin.
 func ReadmitNode(node string) Command { return ForgetNode(node).Flag("--undo") }
-
-// RemoveNode returns the command after which nothing waits for a dead node. One that has a Node object stays missing even
-// if it is forgotten.
-func RemoveNode(node string, hasObject bool) string {
-	if hasObject {
-		return "kubectl delete node " + quote.Shell(node)
-	}
-	return ForgetNode(node).String()
-}

@@ -93,14 +93,14 @@ func (m *Monitor) checkNodes() {
 		a.Server = alert.Party{Service: nodePeer + n.Node}
 		// The episode gives it an ID of its own, so that it can be closed alone.
 		a.Details = &alert.Details{Episode: fmt.Sprintf("absence of %s since %s", n.Node, n.Since.UTC().Format(time.RFC3339)), Began: n.Since}
-		a.Advice = "repair that daemon"
 		if slices.ContainsFunc(missing, func(o api.MissingNode) bool { return o.Node == n.Node && o.Forgotten }) {
-			// This is no suggestion for scripts, because the node may have been forgotten to keep it out.
-			a.Advice = "the node was forgotten, so the cluster refuses its daemon; if it should rejoin: " + command.ReadmitNode(n.Node).String()
+			a.Advice = advice.ToReadmit + a.Suggest(command.ReadmitNode(n.Node), advice.Readmit)
+		} else {
+			a.Advice = "repair that daemon; see: " + a.Suggest(command.Doctor(""), advice.Inspect)
 		}
 		where := ""
 		if m.env.Config.Kubernetes == nil {
-			a.Advice += "; if its host is gone for good: " + a.Suggest(command.ForgetNode(n.Node), advice.Repair)
+			a.Advice += "; if its host is gone for good, see: " + a.Suggest(command.ForgetNodeHelp(), advice.Inspect)
 			where = ", here and on that host"
 		}
 		a.Advice += "; as a last resort, to allow all traffic meanwhile: " + a.Suggest(command.AllModes("learn"), advice.Open) + where

@@ -20,7 +20,7 @@ const (
 	// PruneEvery is the interval at which [Store.Prune] should be called.
 	PruneEvery = 10 * time.Minute
 	// ForgetHint follows a message about a full graph.
-	ForgetHint = "; remove unused services with: bulkhead flows forget"
+	ForgetHint = "; to remove unused services, see: bulkhead flows forget --help"
 )
 
 // Refresh removes the obsolete edges from the local graph, and corrects the ends of the others.

@@ -193,7 +193,7 @@ func addNonMembers(reports map[string]Report, view *identity.View, roster *fanou
 		lacksReport := exists && !reported && roster.OfListed(w.Node) != fanout.NodeRemoved
 		onPodNetwork := w.Source == identity.SourceKube && !w.HostNetwork && len(w.Addrs) > 0
 		if lacksReport && onPodNetwork {
-			reports[w.Node] = Report{Missing: "the connections of its pods are unknown: " + roster.WhyNoMember(w.Node) + "; " + roster.IfGone(w.Node)}
+			reports[w.Node] = Report{Missing: "the connections of its pods are unknown: " + roster.WhyNoMember(w.Node) + "; " + roster.EndOfWait(w.Node)}
 		}
 	}
 }

@@ -13,7 +13,6 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/gossip"
 	"github.com/bulkhead-firewall/bulkhead/identity"
-	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 )
 
 // Transport reaches the other members of the cluster.
@@ -114,7 +113,7 @@ func (r *Roster) nonMembers() []api.MissingNode {
 // WhyNoMember explains why a node of Kubernetes is not a member.
 func (r *Roster) WhyNoMember(node string) string {
 	if r.forgotten(node) {
-		return "it was forgotten, so the cluster refuses its daemon; to let it rejoin, run: kubectl " + command.ReadmitNode(node).String()
+		return "it was forgotten, so the cluster refuses its daemon"
 	}
 	return "it is not a gossip member; its daemon is not running, cannot be reached or has another cluster key"
 }

@@ -5,7 +5,6 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
-	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 )
 
 // Presence is the relation of a node to the cluster.
@@ -71,13 +70,15 @@ func (r *Roster) Of(node string) Presence {
 	return inGossip
 }
 
-// IfGone advises how to remove a missing node.
-func (r *Roster) IfGone(node string) string {
-	hasObject := false
+// EndOfWait states when a missing node stops holding back services. It suggests no command, because nothing shows whether
+// the machine is gone or only its daemon is down.
+func (r *Roster) EndOfWait(node string) string {
 	if r.view != nil {
-		_, hasObject = r.view.Nodes[node]
+		if _, hasObject := r.view.Nodes[node]; hasObject {
+			return "the wait ends once its daemon answers, or Kubernetes no longer has the node"
+		}
 	}
-	return "if it is gone for good, run: " + command.RemoveNode(node, hasObject)
+	return "the wait ends once its daemon answers, or the node is removed from the cluster"
 }
 
 // OfListed is like Of for a node that the inventory lists. Without an API server, only that shows that it still exists.

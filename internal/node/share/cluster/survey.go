@@ -49,7 +49,7 @@ func (c *Member) Survey(ctx context.Context) map[string]observe.Report {
 	})
 	roster := sync.OnceValue(c.hub.Roster)
 	for _, node := range down {
-		reports[node] = gap("it is down, so its recent connections are unknown; " + roster().IfGone(node))
+		reports[node] = gap("it is down, so its recent connections are unknown; " + roster().EndOfWait(node))
 	}
 	return reports
 }

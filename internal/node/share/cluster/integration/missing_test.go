@@ -12,6 +12,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/impact"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/fanout"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/advice"
 	"github.com/bulkhead-firewall/bulkhead/kube/live"
 )
 
@@ -149,11 +150,13 @@ func (p *pool) expectReason(want string) {
 	}
 }
 
-func TestRemedyReleasesServices(t *testing.T) {
+const endOfWait = "the wait ends once its daemon answers, or Kubernetes no longer has the node"
+
+func TestDeletionOfNodeReleasesServices(t *testing.T) {
 	simulate(t, func(p *pool) {
 		worker := p.join(p.next())
 		p.fail(worker)
-		p.expectReason("if it is gone for good, run: kubectl delete node " + worker.name)
+		p.expectReason(endOfWait)
 
 		p.deleteNode(worker)
 		time.Sleep(2 * time.Second)
@@ -165,22 +168,23 @@ func TestForgottenNodeIsNamed(t *testing.T) {
 	simulate(t, func(p *pool) {
 		worker := p.join(p.next())
 		p.fail(worker)
-		undo := "kubectl bulkhead cluster forget " + worker.name + " --undo"
+		const reason = "it was forgotten, so the cluster refuses its daemon"
 		forget := func(back bool) {
 			if _, err := p.stable[0].Cluster.ClusterForget(t.Context(), api.ClusterForget{Node: worker.name, Back: back}); err != nil {
 				t.Fatal(err)
 			}
 			p.await("the reason follows the command", 30*time.Second, func(o *machine) bool {
 				_, missing := o.Hub.Nodes()
-				return len(missing) == 1 && missing[0].Forgotten != back && strings.Contains(missing[0].Reason, undo) != back
+				return len(missing) == 1 && missing[0].Forgotten != back && (missing[0].Reason == reason) != back
 			})
 		}
 
 		forget(false)
-		p.expectReason(undo + "; if it is gone for good, run: kubectl delete node " + worker.name)
+		p.expectReason(reason + "; " + endOfWait)
 		p.awaitAlert("the daemon of " + worker.name + " has not answered")
-		if got := p.stable[0].Alerting.OfKind(alert.DaemonDown)[0].Advice; !strings.Contains(got, worker.name+" --undo") {
-			t.Errorf("the alert advises %q, want the command that lets the node rejoin", got)
+		got := p.stable[0].Alerting.OfKind(alert.DaemonDown)[0].Details.Advice[0]
+		if got.Purpose != advice.Readmit || got.Command != "bulkhead cluster forget "+worker.name+" --undo" {
+			t.Errorf("the alert first advises %+v, want the command that lets the node rejoin", got)
 		}
 		forget(true)
 		p.start(worker, worker.addr)
