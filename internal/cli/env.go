@@ -54,6 +54,7 @@ type Env struct {
 	WatchInterval time.Duration
 	lastWarning   string             // see Warn
 	lastMissing   string             // see WarnMissing
+	held          *heldResult        // nil unless a [Env.Refusable] command runs for a program
 	progress      *terminal.Progress // nil unless Err is a terminal
 
 	// commands maps the name of a command, such as "status", to the text that replaces "bulkhead status" in messages.

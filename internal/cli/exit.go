@@ -4,11 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/advice"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/terminal"
 )
 
@@ -27,8 +29,9 @@ var errInterrupted = errors.New("interrupted; a change that was already sent may
 
 // codeError is an error with an exit code. If cause is nil, no message is printed.
 type codeError struct {
-	code  int
-	cause error
+	code   int
+	cause  error
+	advice []advice.Advice // that the message suggests
 }
 
 func (e *codeError) Error() string {
@@ -46,12 +49,21 @@ func Usage(cmd *cobra.Command, format string, args ...any) error {
 	if cmd != nil {
 		err = fmt.Errorf("%w; see: %s --help", err, cmd.CommandPath())
 	}
-	return &codeError{exitUsage, err}
+	return &codeError{code: exitUsage, cause: err}
 }
 
-// Refused returns an error for a valid request that was declined.
+// Refused returns an error for a valid request that was declined. An argument that is an [advice.Advice] prints as its
+// command, and becomes part of the result of a [Env.Refusable] command.
 func Refused(format string, args ...any) error {
-	return &codeError{ExitRefused, fmt.Errorf(format, args...)}
+	e := &codeError{code: ExitRefused}
+	shown := slices.Clone(args)
+	for i, arg := range args {
+		if a, isAdvice := arg.(advice.Advice); isAdvice {
+			e.advice, shown[i] = append(e.advice, a), a.Command
+		}
+	}
+	e.cause = fmt.Errorf(format, shown...)
+	return e
 }
 
 // Exit prints err and returns the exit code of the process.
@@ -63,7 +75,7 @@ func (env *Env) Exit(ctx context.Context, err error) int {
 		if env.untilStopped || env.Watch {
 			return exitOK
 		}
-		err = &codeError{ExitInterrupted, errors.Join(errInterrupted, err)}
+		err = &codeError{code: ExitInterrupted, cause: errors.Join(errInterrupted, err)}
 	}
 	if err == nil {
 		return exitOK
@@ -83,18 +95,23 @@ func (env *Env) Exit(ctx context.Context, err error) int {
 			p.Prose("%s", terminal.Message(strings.TrimSuffix(line, "\n")))
 		}
 	}
+	return exitCode(err)
+}
+
+// exitCode returns the exit code for an error that is not nil.
+func exitCode(err error) int {
 	var coded *codeError
 	if errors.As(err, &coded) {
 		return coded.code
 	}
-	if apiErr != nil && (apiErr.Code == "denied" || apiErr.Code == "conflict") {
+	if api.HasCode(err, api.Denied) || api.HasCode(err, api.Conflict) {
 		return ExitRefused
 	}
 	return ExitError
 }
 
 // BadInput marks err as caused by invalid input, which has the exit code of a usage error.
-func BadInput(err error) error { return &codeError{exitUsage, err} }
+func BadInput(err error) error { return &codeError{code: exitUsage, cause: err} }
 
 // ExitWith returns an error that only sets the exit code, for commands that have already printed their result.
 func ExitWith(code int) error { return &codeError{code: code} }

@@ -14,6 +14,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/directory"
 	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/trial"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/advice"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/count"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -215,15 +216,16 @@ func (env *Env) CheckWithinNamespace(p api.Preview, change string) error {
 		}
 	}
 
+	history := advice.Inspecting("bulkhead policy history")
 	switch {
 	case len(outside) > 0:
-		return Refused("%s concerns %s, outside of %s; nothing was changed; omit --namespace, or name a change of %[3]s from: "+
-			"bulkhead policy history", change, count.List(env.ShowAll(ordered.Union(outside)), 5), env.namespace)
+		return Refused("%s concerns %s, outside of %s; nothing was changed; omit --namespace, or name a change of %[3]s from: %s",
+			change, count.List(env.ShowAll(ordered.Union(outside)), 5), env.namespace, history)
 	case !concerned && len(p.Created)+len(p.Changed)+len(p.Removed) == 0 && p.Reversal != nil:
 		return Refused("%s edits no policy and sets no mode, so its project is unknown; nothing was changed; omit --namespace", change)
 	case !concerned:
-		return Refused("%s does not concern a service of %s; nothing was changed; omit --namespace, or name a change of %[2]s from: "+
-			"bulkhead policy history", change, env.namespace)
+		return Refused("%s does not concern a service of %s; nothing was changed; omit --namespace, or name a change of %[2]s from: %s",
+			change, env.namespace, history)
 	}
 	return nil
 }

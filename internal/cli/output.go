@@ -21,6 +21,9 @@ import (
 // Print writes v as JSON or YAML, or calls text, which writes human-readable output to env.Out. It returns the first
 // error of those writes, so text need not check them.
 func (env *Env) Print(v any, text func()) error {
+	if env.held != nil && env.Out == env.held.out {
+		return env.held.keep(v)
+	}
 	switch env.Output {
 	case "json":
 		return env.writeJSON(v, "  ")

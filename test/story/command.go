@@ -33,6 +33,7 @@ type command struct {
 
 	code           int
 	stdout, stderr string
+	refusal        object // without its preview, if the command has printed nothing else; stdout is then empty
 	output
 	preview *command // of --dry-run, for commands whose result has no effect
 
@@ -264,6 +265,10 @@ func (p *player) executeWith(words []string, adjust func(*exec.Cmd)) *command {
 	c.host = p.terminal
 	c.code, c.stdout, c.stderr = cmd.ProcessState.ExitCode(), stdout.String(), stderr.String()
 	_ = json.Unmarshal(stdout.Bytes(), &c.output) // a list has none of the fields
+	if result, _ := c.document().(object); len(result) == 1 && result["refusal"] != nil {
+		c.stdout, c.refusal = "", result["refusal"].(object)
+		delete(c.refusal, "preview")
+	}
 	return c
 }
 

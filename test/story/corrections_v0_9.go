@@ -8,6 +8,11 @@ import (
 // correctionsOfV09 are the results that v0.9.0 has corrected.
 var correctionsOfV09 = []*correction{
 	{
+		since: "v0.9.0", commands: "`protect`, `allow`, `deny`, `undo`, `mode`, `quarantine`, `policy apply`",
+		result: "With `-o json` or `-o yaml`, a refused command that printed nothing now prints an object with only the field " +
+			"[`refusal`](troubleshooting.md#a-command-exits-with-3). The exit code is still 3.",
+	},
+	{
 		since: "v0.9.0", commands: "`alerts`, `graph`",
 		result: "Daemons send no gossip to the address of a deleted node. A pod that gets this address no longer has calls and alerts on the gossip port.",
 		leaves: otherVerdicts, // a later step may decide those calls

@@ -63,7 +63,7 @@ the alert by its ID. The exit code is 3 if a node does not confirm the change. W
 	cmd.Flags().StringVarP(&f.file, "file", "f", "", "apply the output of \"bulkhead policy sign --quarantine\"; - is stdin")
 	cmd.Flags().BoolVar(&f.yes, "yes", false, "do not prompt for confirmation")
 	cmd.Flags().BoolVar(&f.dryRun, "dry-run", false, "show the workloads and their clients without changing anything")
-	return cmd
+	return a.Refusable(cmd)
 }
 
 // quarantineRequest resolves the argument of the command, or reads its file.
@@ -139,6 +139,7 @@ func (a *app) changeQuarantine(ctx context.Context, r api.QuarantineRequest, f q
 		}
 		return cli.Render(a.Env, QuarantineResult{QuarantineResult: preview, DryRun: true, Advice: detachAdvice(preview)}, PrintQuarantine)
 	}
+	a.Propose(preview)
 	if a.PrintsText() {
 		if err := cli.RenderPart(a.Env, a.Out, preview, printQuarantinePreview); err != nil {
 			return err

@@ -89,7 +89,7 @@ func (a *app) decisionCommand(d *decision, cmd *cobra.Command) *cobra.Command {
 	f.BoolVar(&d.Yes, "yes", false, "do not prompt for confirmation")
 	f.StringVarP(&d.Request.Message, "message", "m", "", "reason to record in the policy history and the audit log")
 	a.OutFlag(cmd, &d.out, "edit the policy files in this directory instead of the active policies")
-	return a.Everyday(cmd, "also list both ends of the call, the changed policies, and the rules behind the affected calls")
+	return a.Everyday(a.Refusable(cmd), "also list both ends of the call, the changed policies, and the rules behind the affected calls")
 }
 
 // readIntent turns the arguments into the request for a patch.

@@ -61,6 +61,7 @@ func (a *app) decide(cmd *cobra.Command, d *decision) error {
 		err = a.applyPatch(cmd.Context(), d, &o)
 	}
 	if err != nil && o.Result == nil {
+		a.Propose(o)
 		if a.PrintsText() && !o.Prompted { // the notes may explain the failure
 			_ = cli.RenderPart(a.Env, a.Out, o, PrintPatch)
 		}
@@ -236,7 +237,7 @@ func (a *app) verify(ctx context.Context, d *decision, o *Decided) error {
 	case err != nil:
 		return fmt.Errorf("verify the change: %w", err)
 	case len(rest.Effect.Changes) > 0:
-		return cli.Refused("the change is stored, but the active policies do not have its effect; see: bulkhead status")
+		return cli.Refused("the change is stored, but the active policies do not have its effect; see: %s", advice.Inspecting("bulkhead status"))
 	}
 	o.Obstacles, o.Commands = rest.Obstacles, command.Merge(o.Commands, rest.Commands...)
 	o.Advice = advice.Merge(o.Advice, rest.Advice...)

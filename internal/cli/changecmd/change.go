@@ -129,6 +129,7 @@ func (c *Change) reviewOf(p Previewed, prompted bool) Review {
 
 // review prints a review on stderr, so that the output of -o json stays valid. It then asks a question, unless that is empty.
 func (a *app) review(r Review, question string) error {
+	a.Propose(r.Preview)
 	if err := cli.RenderPart(a.Env, a.Err, r, PrintReview); err != nil || question == "" {
 		return err
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
 	"github.com/bulkhead-firewall/bulkhead/internal/directory"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/advice"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/count"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
@@ -29,7 +30,7 @@ func (a *app) awaitServices(ctx context.Context, affected func(api.ServiceMode) 
 			return err
 		case time.Now().After(deadline):
 			return cli.Refused("the change is stored, but not confirmed for %s: %s; to find the cause, run: %s",
-				a.Platform().Name(modes[i].Service), modes[i].Protection.Reason, command.Doctor(""))
+				a.Platform().Name(modes[i].Service), modes[i].Protection.Reason, advice.Inspecting(command.Doctor("").String()))
 		case !cli.Sleep(ctx, poll):
 			return ctx.Err()
 		}
@@ -58,7 +59,8 @@ func (a *app) checkLowered(ctx context.Context, mode string, isNamed func(servic
 	const maxNamed = 5
 	return cli.Refused("another setting still enforces %s; change that setting, or allow the blocked calls, which this lists: %s; "+
 		"to end an outage now, turn on the emergency switch: %s",
-		count.List(blocking, maxNamed), command.Alerts(), command.AllModes(policy.Learn.String()))
+		count.List(blocking, maxNamed), advice.Inspecting(command.Alerts().String()),
+		advice.Advice{Command: command.AllModes(policy.Learn.String()).String(), Purpose: advice.Open})
 }
 
 // reportFailedWorkloads warns if a stored change could not be applied to some of the node's workloads, and returns an

@@ -109,8 +109,8 @@ func (a *app) checkSwitched(nodes []api.NodeForce, direct []directResult, answer
 func checkStarted(direct []directResult) error {
 	for _, d := range direct {
 		if len(d.NotStarted) > 0 {
-			return cli.Refused("the emergency switch is on, but these containers did not start: %s; see: docker ps -a",
-				quote.Text(strings.Join(d.NotStarted, ", ")))
+			return cli.Refused("the emergency switch is on, but these containers did not start: %s; see: %s",
+				quote.Text(strings.Join(d.NotStarted, ", ")), advice.Inspecting("docker ps -a"))
 		}
 	}
 	return nil

@@ -59,7 +59,7 @@ it removes all rules and lets containers start. --lift restores the modes from b
 	cmd.Flags().DurationVar(&f.within, "confirm-within", 0, "roll back after this time (1s to 24h) unless confirmed")
 	cmd.Flags().BoolVar(&f.dryRun, "dry-run", false, "preview the change without applying it")
 	cmd.Flags().BoolVar(&f.yes, "yes", false, "do not prompt for confirmation")
-	return cmd
+	return a.Refusable(cmd)
 }
 
 // runMode selects the form of the command from its arguments and flags.

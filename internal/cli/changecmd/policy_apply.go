@@ -70,7 +70,7 @@ manages is not changed: the command prints a patch to commit and exits with 3.`,
 	c.Flags(cmd)
 	cmd.Flags().BoolVar(&c.Request.Prune, "prune", false, "remove previously applied policies that are not in the files")
 	cmd.Flags().BoolVar(&c.Request.Shadow, "shadow", false, "apply as shadow policies, which are evaluated but not enforced")
-	return cmd
+	return a.Refusable(cmd)
 }
 
 // mapActive fills a request with the active policies as --map turns them, and limits its mode to the targets.

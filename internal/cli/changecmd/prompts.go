@@ -39,6 +39,7 @@ func (c *Change) question(env *cli.Env, p api.Preview, unintended []api.Conseque
 
 // ask prints the first part of a result, and prompts. If the output is for a program, that part goes to stderr.
 func ask[R any](env *cli.Env, part R, print func(cli.View, R), question string) error {
+	env.Propose(part)
 	if err := env.Aside(func() error { return cli.RenderPart(env, env.Out, part, print) }); err != nil {
 		return err
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
 	"github.com/bulkhead-firewall/bulkhead/internal/policytools/folder"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/advice"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/count"
 )
@@ -52,7 +53,7 @@ It exits with 3 if the node of an affected service does not confirm the change.`
 	}
 	c.Flags(cmd)
 	a.OutFlag(cmd, &out, "revert the change in the policy files of this directory, not in the active policies")
-	return a.Everyday(cmd, "also list the changed policies, and the rules behind the affected calls")
+	return a.Everyday(a.Refusable(cmd), "also list the changed policies, and the rules behind the affected calls")
 }
 
 func (a *app) runUndo(cmd *cobra.Command, c *Change, out string) error {
@@ -182,7 +183,7 @@ func (a *app) checkUnapplied(ctx context.Context, r *api.Reversal, dir string, i
 		a.Warn("%s", text)
 	default:
 		return cli.Refused("%s; nothing was written; discard them with Git, or to revert the latest applied change, run: %s",
-			text, command.Undo(r.Change.Number).Out(dir))
+			text, advice.Advice{Command: command.Undo(r.Change.Number).Out(dir).String(), Purpose: advice.Undo, Change: r.Change.Number})
 	}
 	return nil
 }

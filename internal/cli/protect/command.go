@@ -89,7 +89,7 @@ func Command(env *cli.Env) *cobra.Command {
 	}
 	values.register(cmd)
 	env.OutFlag(cmd, &values.Out, "write the changes to files in this directory instead of applying them")
-	return env.Everyday(cmd, "list every service, note, question and rule, with its evidence")
+	return env.Everyday(env.Refusable(cmd), "list every service, note, question and rule, with its evidence")
 }
 
 func (v *flags) register(cmd *cobra.Command) {

@@ -217,7 +217,8 @@ func (r *run) takeNext(ctx context.Context) error {
 	return r.takeRequested(ctx)
 }
 
-var errEmergency = cli.Refused("the emergency switch is on, so nothing is enforced; lift it first: bulkhead mode --lift")
+var errEmergency = cli.Refused("the emergency switch is on, so nothing is enforced; lift it first: %s",
+	advice.Advice{Command: cli.LiftCommand, Purpose: advice.Enforce})
 
 // load reads the facts, and starts a new report. assess makes that report from them.
 func (r *run) load(ctx context.Context, assess bool) (err error) {
