@@ -31,7 +31,7 @@ func (a advice) String() string {
 }
 
 // purposes are the values of [advice.Purpose].
-var purposes = []string{"inspect", "record", "allow", "deny", "undo", "protect", "enforce", "open", "quarantine", "release", "apply", "restart", "repair"}
+var purposes = []string{"inspect", "record", "allow", "deny", "undo", "protect", "enforce", "open", "quarantine", "release", "apply", "restart", "repair", "readmit"}
 
 // adviceIn returns the advice in a JSON value. The field of that name in an alert is a sentence, which has none.
 func adviceIn(v any) (out []advice) {
@@ -53,6 +53,9 @@ func adviceIn(v any) (out []advice) {
 
 // document returns the output of a command, or nil if it is not JSON.
 func (c *command) document() (v any) {
+	if c.refusal != nil {
+		return c.refusal
+	}
 	_ = json.Unmarshal([]byte(c.stdout), &v) // a failed command may print none
 	return v
 }

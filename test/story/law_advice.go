@@ -71,7 +71,7 @@ func (k *checker) adviceIsTrue(t *turn, a advice) {
 	}
 
 	switch a.Purpose {
-	case "inspect", "record", "repair":
+	case "inspect", "record", "repair", "readmit":
 		f.changesOnly(func(call) bool { return false })
 		f.keepsModes(func(string) bool { return false })
 	case "allow":

@@ -66,6 +66,11 @@ func (w *world) newMachine(number int) *host {
 func (w *world) boot(h *host) {
 	h.startDaemon()
 	w.engine.(*cluster).putDaemonPod(h)
+	w.awaitMember(h)
+}
+
+// awaitMember waits until all nodes count a node as alive.
+func (w *world) awaitMember(h *host) {
 	await(h.name()+" to join", func() (any, bool) {
 		for _, member := range w.hosts {
 			if alive := member.aliveMembers(); !slices.Contains(alive, h.name()) || len(alive) < len(w.hosts) {
