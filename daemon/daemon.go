@@ -22,6 +22,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/heaplimit"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/routine"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/store"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/advice"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -188,6 +189,7 @@ func (d *Daemon) reportRecovery(r store.Recovery) {
 		Client:   alert.Party{Service: "node"},
 		Reason:   r.Damage,
 		Advice:   "unless this follows a rollback, check that disk; compare bulkhead policy get and bulkhead mode with what you applied",
+		Details:  &alert.Details{Advice: []advice.Advice{advice.Inspecting("bulkhead policy get"), advice.Inspecting("bulkhead mode")}},
 	})
 }
 

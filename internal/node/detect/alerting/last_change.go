@@ -117,10 +117,10 @@ func (c *lastChange) until() string {
 }
 
 // adviseUndo adds the command that undoes the change to an alert whose connections it still denies. Only a quarantine is a
-// wider remedy.
+// wider remedy. For a change of Kubernetes objects, the command lists the numbers instead.
 func (c *lastChange) adviseUndo(a *alert.Alert) {
 	isCut := func(e alert.Edge) bool { return e.Until != "" && e.Passed.IsZero() && e.BeganBy() == c.name }
-	if c.number == 0 || !slices.ContainsFunc(a.Details.Edges, isCut) {
+	if c.number == 0 && c.undo != undoObjects || !slices.ContainsFunc(a.Details.Edges, isCut) {
 		return
 	}
 
@@ -130,6 +130,9 @@ func (c *lastChange) adviseUndo(a *alert.Alert) {
 		at = len(list)
 	}
 	undo := advice.Advice{Command: command.Undo(c.number).String(), Purpose: advice.Undo, Change: c.number}
+	if c.undo == undoObjects {
+		undo = advice.Inspecting("kubectl bulkhead policy history")
+	}
 	a.Details.Advice = slices.Concat(list[:at], []advice.Advice{undo}, list[at:])
 }
 

@@ -44,4 +44,11 @@ func TestUndoOfModeLabels(t *testing.T) {
 	if objects != "labels" || !strings.Contains(undo, "kubectl bulkhead undo") {
 		t.Errorf("got %q for a change of %s, want the command undo for labels", undo, objects)
 	}
+
+	c := lastChange{name: "a change of mode labels", undo: undo}
+	a := alert.Alert{Details: &alert.Details{Edges: []alert.Edge{{Until: c.name, Change: c.name}}}}
+	c.adviseUndo(&a)
+	if got := a.Details.Advice; len(got) != 1 || !strings.Contains(undo, got[0].Command) {
+		t.Errorf("got the advice %+v, want the command of %q that lists the numbers", got, undo)
+	}
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/config"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/store"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/advice"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 	"github.com/bulkhead-firewall/bulkhead/policy/sign"
 )
@@ -253,6 +254,7 @@ func (s signing) parseFile(name string, data []byte) ([]policy.Policy, error) {
 
 // alertUnsigned raises an alert for an accepted change that should have been signed.
 func (st *State) alertUnsigned(change string) {
+	const help = "bulkhead policy sign --help"
 	now := st.now()
 	st.alerts.Send(alert.Alert{
 		Kind:     alert.Cluster,
@@ -265,6 +267,7 @@ func (st *State) alertUnsigned(change string) {
 		Client:   alert.Party{Service: "node"},
 		Verdict:  policy.Alert,
 		Reason:   "accepted without a trusted signature: " + change,
-		Advice:   "sign it (bulkhead policy sign), and set cluster.unsigned: refuse when everything is signed",
+		Advice:   "sign it (" + help + "), and set cluster.unsigned: refuse when everything is signed",
+		Details:  &alert.Details{Advice: []advice.Advice{advice.Inspecting(help)}},
 	})
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/alert"
 	"github.com/bulkhead-firewall/bulkhead/gossip"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/desired"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/advice"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/count"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -129,9 +130,9 @@ const refusalsKey = "cluster"
 
 // alertFor returns the alert for a rejected record.
 func (rs *refusals) alertFor(r refusedRecord) alert.Alert {
-	advice := "run the same version of bulkheadd on all nodes, and see bulkhead cluster status"
+	remedy, see := "run the same version of bulkheadd on all nodes", "bulkhead cluster status"
 	if errors.As(r.err, new(desired.JoinConflict)) {
-		advice = "rename one project if the hosts run different applications; see bulkhead cluster merge --help"
+		remedy, see = "rename one project if the hosts run different applications", "bulkhead cluster merge --help"
 	}
 
 	now := rs.now()
@@ -146,7 +147,8 @@ func (rs *refusals) alertFor(r refusedRecord) alert.Alert {
 		Node:     rs.node,
 		Client:   alert.Party{Service: "node"},
 		Reason:   fmt.Sprintf("a change from node %s is not active here: %v", r.node, r.err),
-		Advice:   advice,
+		Advice:   remedy + "; see " + see,
+		Details:  &alert.Details{Advice: []advice.Advice{advice.Inspecting(see)}},
 	}
 }
 
