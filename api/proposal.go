@@ -91,6 +91,8 @@ type Question struct {
 	Assumed   string       `json:"assumed,omitempty"`  // the choice that applies without an answer, because the evidence is clear
 
 	Forwarded []string `json:"forwarded,omitempty"` // the services that call a published port through a node, and can arrive with its address
+
+	Unreported bool `json:"unreported,omitempty"` // Forwarded may be incomplete, because a node with pods does not report their calls
 }
 
 // Choice is one possible answer to a question.

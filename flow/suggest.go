@@ -40,6 +40,8 @@ type Options struct {
 	Listening    map[identity.Service][]identity.ContainerPort // ports on which the services' workloads listen
 	Notes        []string                                      // lines that are put at the beginning of the summary
 
+	Unreported bool // a node that may have run pods has not reported their calls
+
 	RouteParents map[identity.Service][]string // the IngressClasses and Gateways that each controller serves
 
 	Active  *policy.Set       // the policies whose answers and rules are kept; may be nil

@@ -85,7 +85,8 @@ func (s *suggester) publishedPort(svc identity.Service, p ports, span portRange,
 		// Whether a client keeps its address depends on the node of the pod, so a list of addresses cannot be offered.
 		q.text += " Nodes forward its clients under their own address; to admit single addresses, set externalTrafficPolicy: Local."
 		outside.needs = append(outside.needs, need{peer: anyNode, ports: []ports{p}, reason: public})
-		q.forwarded = s.forwardedServices(servicePort{svc, p}, edges)
+		// Only a pod's own node sees that it calls a node port, whichever node forwards the call.
+		q.forwarded, q.unreported = s.forwardedServices(servicePort{svc, p}, edges), s.Unreported
 		nobody.effect = "nobody through a node port or load balancer, not even these"
 		q.choices = []choice{outside, nobody}
 	case clients.more:

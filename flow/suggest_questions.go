@@ -38,9 +38,10 @@ type question struct {
 	required bool   // see api.Question
 	assumed  string // see api.Question
 
-	published string   // see api.Question.Ports
-	clients   []string // see api.Question
-	forwarded []string // see api.Question
+	published  string   // see api.Question.Ports
+	clients    []string // see api.Question
+	forwarded  []string // see api.Question
+	unreported bool     // see api.Question
 
 	meanwhile []need // further rules while it is unanswered
 
@@ -172,18 +173,19 @@ func (s *suggester) noteQuestions(suggestion *Suggestion) {
 
 func (q *question) row(svc identity.Service) api.Question {
 	out := api.Question{
-		ID:        q.id,
-		Service:   svc.String(),
-		Direction: q.dir.String(),
-		Text:      q.text,
-		Evidence:  connections(q.edges),
-		Ports:     q.published,
-		Clients:   q.clients,
-		Forwarded: q.forwarded,
-		Networks:  q.networks,
-		Required:  q.required,
-		Answer:    q.answer,
-		Assumed:   q.assumed,
+		ID:         q.id,
+		Service:    svc.String(),
+		Direction:  q.dir.String(),
+		Text:       q.text,
+		Evidence:   connections(q.edges),
+		Ports:      q.published,
+		Clients:    q.clients,
+		Forwarded:  q.forwarded,
+		Unreported: q.unreported,
+		Networks:   q.networks,
+		Required:   q.required,
+		Answer:     q.answer,
+		Assumed:    q.assumed,
 	}
 	for _, c := range q.choices {
 		out.Choices = append(out.Choices, api.Choice{Name: c.name, Effect: c.effect, Denies: c.denies()})

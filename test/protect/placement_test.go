@@ -166,20 +166,59 @@ func TestNobodyKeepsForwardedPods(t *testing.T) {
 // TestNobodyKeepsPodsOfMissingNode is like TestNobodyKeepsForwardedPods for a call that no daemon has seen at its client.
 func TestNobodyKeepsPodsOfMissingNode(t *testing.T) {
 	roottest.Need(t)
-	s := placed(t, "21112211", "learn", "")
-	if err := s.KillDaemon("n2"); err != nil {
-		t.Fatal(err)
-	}
-	if !s.reaches("shop/far-1", "n2:30081") {
-		t.Fatal("the call fails without policies")
-	}
-	s.await(`bulkhead graph -o json | tr -d ' \n'`, `"client":"node:n2","server":"shop/admin"`)
+	for name, entry := range map[string]string{"at its own node": "n2", "at another node": "n3"} {
+		t.Run(name, func(t *testing.T) {
+			s := placed(t, "11112131", "learn", "")
+			if !s.reaches("shop/inner-1", "10.96.0.10:80") {
+				t.Fatal("the call to a cluster IP fails without policies")
+			}
+			if err := s.KillDaemon("n2"); err != nil {
+				t.Fatal(err)
+			}
+			if !s.reaches("shop/far-1", entry+":30081") {
+				t.Fatal("the call fails without policies")
+			}
+			s.await(`bulkhead graph -o json | tr -d ' \n'`, `"client":"node:`+entry+`","server":"shop/admin"`)
 
-	const protect = "bulkhead protect shop/admin --accept traffic,start --yes"
-	s.run(4, protect+" --answer published:shop/admin:TCP/80=nobody")
-	s.run(4, protect, "whose daemon does not answer")
-	if !s.reaches("shop/far-1", "n2:30081") {
-		t.Error("the pod's call is blocked")
+			// Without the Kubernetes API, a missing node makes every preview incomplete.
+			const protect = "bulkhead protect shop/admin --accept traffic,start,incomplete --yes"
+			const unreported = "a pod on a node whose daemon does not answer (n2)"
+			s.run(4, protect, "refuses the calls to TCP/80 that arrived from node:"+entry, "a pod on the host network", unreported)
+			s.run(4, protect+" --answer published:shop/admin:TCP/80=nobody")
+			s.run(4, protect, "forwarded it for "+unreported)
+			if !s.reaches("shop/far-1", entry+":30081") {
+				t.Error("the pod's call is blocked")
+			}
+
+			// No node has forwarded a call to this service.
+			const other = "bulkhead protect shop/api --accept traffic,start,incomplete --yes --answer published:shop/api:TCP/80=nobody"
+			s.run(4, other)
+			s.run(0, other)
+		})
+	}
+}
+
+// TestHostPortKeepsPodsOfMissingNode verifies that no answer blocks a pod whose call to a host port only the server's node has seen.
+func TestHostPortKeepsPodsOfMissingNode(t *testing.T) {
+	for name, answer := range map[string]string{"nobody": "nobody", "networks": "198.51.100.0/24"} {
+		t.Run(name, func(t *testing.T) {
+			const visitor = "203.0.113.9"
+			s := withHostPort(t, visitor)
+			if err := s.KillDaemon("n2"); err != nil {
+				t.Fatal(err)
+			}
+			if !s.reaches("shop/far-1", "n1:8080") {
+				t.Fatal("the pod's call fails without policies")
+			}
+			s.await(`bulkhead graph -o json | tr -d ' \n'`, `"client":"shop/far","server":"shop/edge"`)
+
+			protect := "bulkhead protect shop/edge --accept traffic,start,incomplete --yes --answer published:shop/edge:TCP/80=" + answer
+			s.run(4, protect)
+			s.run(0, protect)
+			if pod, outside := s.reaches("shop/far-1", "n1:8080"), s.reaches(visitor, "n1:8080"); !pod || outside {
+				t.Errorf("reached by the pod: %v, by the visitor: %v; want only the pod", pod, outside)
+			}
+		})
 	}
 }
 

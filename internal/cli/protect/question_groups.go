@@ -67,10 +67,7 @@ func (r *run) describeGroup(group []api.Question) QuestionGroup {
 	for _, q := range group {
 		g.IDs, g.Texts = append(g.IDs, q.ID), append(g.Texts, q.Text)
 		ports, clients = append(ports, q.Ports), ordered.Union(clients, r.Facts.Words.Names(q.Clients))
-		if len(q.Forwarded) > 0 {
-			g.Risks = append(g.Risks, fmt.Sprintf("the answer nobody can also block %s, whose calls to %s go through a node and can have its address",
-				rollout.List(r.Facts.Words.Names(q.Forwarded)), q.Ports))
-		}
+		g.Risks = append(g.Risks, r.Facts.RisksOfNobody(q)...)
 	}
 	if first.Ports != "" {
 		g.Ports = fmt.Sprintf("%s %s (called by %s)",

@@ -58,7 +58,10 @@ func (r *Run) Unintended(ctx context.Context, step *Step, p api.Preview) []api.C
 				coversService := o.Service == "" || o.Service == c.Service
 				return o.Kind == c.Kind && coversService && (c.Call == nil || SameEdge(*o.Call, *c.Call))
 			})
-			isAnswered := (c.Kind == breaks || c.Kind == breaksPlanned) && r.decidedAgainst(ctx, *c.Call)
+			isAnswered := false
+			if c.Kind == breaks || c.Kind == breaksPlanned {
+				isAnswered, _ = r.decidedAgainst(ctx, *c.Call)
+			}
 			return wasAccepted || isAnswered || (step.expects != nil && step.expects(c))
 		},
 	})

@@ -10,6 +10,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/effect"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/proposal"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/reasons"
@@ -22,6 +23,50 @@ const (
 	outsideChoice = "outside"
 	nobodyChoice  = "nobody"
 )
+
+// RisksOfNobody describes the clients other than outside ones that the answer nobody to a question can block.
+func (f *Facts) RisksOfNobody(q api.Question) (risks []string) {
+	if len(q.Forwarded) > 0 {
+		risks = append(risks, fmt.Sprintf("the answer nobody can also block %s, whose calls to %s go through a node and can have its address",
+			List(f.Words.Names(q.Forwarded)), q.Ports))
+	}
+
+	var nodes []string
+	for _, c := range q.Evidence {
+		if isNode(c.Client) {
+			nodes = append(nodes, c.Client)
+		}
+	}
+	if q.Ports == "" || len(nodes) == 0 {
+		return risks
+	}
+	callers := []string{"a node itself", "a pod on the host network", "a pod that calls through a proxying load balancer"}
+	if f.Team {
+		callers = append(callers, "a pod of another namespace")
+	}
+	callers = append(callers, f.unreportedClients(q)...)
+	last := len(callers) - 1
+	return append(risks, fmt.Sprintf("the answer nobody refuses the calls to %s that arrived from %s; besides outside clients, they can come from %s, or %s",
+		q.Ports, List(ordered.Union(nodes)), strings.Join(callers[:last], ", "), callers[last]))
+}
+
+// unreportedClients describes the pods that may call the port of a question although no daemon has recorded that.
+func (f *Facts) unreportedClients(q api.Question) []string {
+	if !q.Unreported {
+		return nil
+	}
+	text := "a pod on a node whose daemon does not answer"
+	if nodes := (api.Coverage{Missing: f.Graph.Missing}).Gaps(); len(nodes) > 0 { // a team does not know them
+		text += " (" + List(nodes) + ")"
+	}
+	return []string{text}
+}
+
+// isNode reports whether the client of a call is the server's node or another one.
+func isNode(client string) bool {
+	_, isOther := identity.NodeName(client)
+	return isOther || client == "node"
+}
 
 // CheckPublishedPorts gives a reason for each recorded answer about a published port that another rule defeats. now has
 // the policies after the steps of the run.

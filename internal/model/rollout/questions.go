@@ -158,40 +158,31 @@ func (r *Run) AnswerAll(questions []api.Question) string {
 }
 
 // decidedAgainst reports whether the user has answered that an edge should be denied, so that no step needs to keep it.
-func (r *Run) decidedAgainst(ctx context.Context, e api.Edge) bool {
+// No answer decides about a call that a node may have forwarded for pods; hidden then describes those.
+func (r *Run) decidedAgainst(ctx context.Context, e api.Edge) (denied bool, hidden []string) {
 	// An answer can deny only outside clients.
-	if isService := strings.Contains(e.Client, "/"); isService || !r.Opts.Selects(e.Server) || r.hiddenClient(ctx, e) != "" {
-		return false
+	if isService := strings.Contains(e.Client, "/"); isService || !r.Opts.Selects(e.Server) {
+		return false, nil
 	}
+	_, isOtherNode := identity.NodeName(e.Client)
 	questions, _ := r.questionsOf(ctx, e.Server) // on an error there are no questions, so the edge counts as broken
-	return slices.ContainsFunc(questions, func(q api.Question) bool { return denies(q) && decidesClient(q, e) })
-}
-
-// hiddenClient describes the workloads that may have made a call from a node to a published port, or returns "".
-func (r *Run) hiddenClient(ctx context.Context, e api.Edge) string {
-	node, isNode := identity.NodeName(e.Client)
-	if !isNode || !r.Opts.Selects(e.Server) {
-		return ""
-	}
-	questions, _ := r.questionsOf(ctx, e.Server) // without questions, no answer excuses the call either
 	for _, q := range questions {
-		switch {
-		case q.Ports == "" || !decidesClient(q, e):
-		case len(q.Forwarded) > 0:
-			return List(r.Facts.Words.Names(q.Forwarded))
-		case slices.ContainsFunc(r.Facts.Graph.Missing, func(m api.MissingNode) bool { return m.Node == node }):
-			return "a pod on that node, whose daemon does not answer"
+		if !decidesClient(q, e) {
+			continue
 		}
+		if hidden := append(r.Facts.Words.Names(q.Forwarded), r.Facts.unreportedClients(q)...); isOtherNode && len(hidden) > 0 {
+			return false, hidden
+		}
+		denied = denied || denies(q)
 	}
-	return ""
+	return denied, nil
 }
 
 // decidesClient reports whether a question decides about the outside client of an edge. One about unidentified clients decides
 // about their addresses, and any other about all clients of its ports. The API server has rules of its own, and so do
 // nodes, unless they forward the port.
 func decidesClient(q api.Question, e api.Edge) bool {
-	_, isOtherNode := identity.NodeName(e.Client)
-	if e.Client == identity.APIServerName || keepsAddresses(q) && (isOtherNode || e.Client == "node") {
+	if e.Client == identity.APIServerName || keepsAddresses(q) && isNode(e.Client) {
 		return false
 	}
 	byAddress := proposal.ParseID(q.ID).Kind == proposal.Unidentified

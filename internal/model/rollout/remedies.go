@@ -24,8 +24,8 @@ func (r *Run) blockerFor(ctx context.Context, step *Step, p *api.Preview, servic
 		if step.Action == Narrow {
 			c.Cause = "only the wider rules allow it"
 		}
-		if client := r.hiddenClient(ctx, *c.Call); client != "" {
-			c.Cause += "; the node may have forwarded it for " + client + "; allowing it also admits every outside client of that port"
+		if _, hidden := r.decidedAgainst(ctx, *c.Call); len(hidden) > 0 {
+			c.Cause += "; the node may have forwarded it for " + List(hidden) + "; allowing it also admits every outside client of that port"
 		}
 		return Blocker{Risk: RiskBreaks, Reason: "the change would " + would + ": " + c.Cause, Remedies: r.breakRemedies(step, p, *c.Call), Edge: *c.Call}
 	case breaksPlanned:

@@ -181,7 +181,7 @@ func (g *Graphs) propose(ctx context.Context, r api.ProposalRequest, cannotAsk b
 	o := flow.Options{
 		Namespace: n.name, Service: r.Service, Format: flow.Format(r.Format), Nodes: n.observers, Now: n.now,
 		OpenSilent: r.OpenSilent, ObservedOnly: r.ObservedOnly, Active: n.state.Policies.Set, Answers: r.Answers,
-		CannotAsk: cannotAsk,
+		CannotAsk: cannotAsk, Unreported: n.unreported,
 		Listening: map[identity.Service][]identity.ContainerPort{}, Profiles: map[identity.Service]flow.Profile{},
 	}
 	for id, s := range n.services {

@@ -60,7 +60,7 @@ func (g *Graphs) load(ctx context.Context, name string) (*namespace, error) {
 	return n, n.buildState()
 }
 
-// checkHeartbeat sets n.asOf, and returns the reasons why the objects of a namespace may lack connections.
+// checkHeartbeat sets n.asOf and n.unreported, and returns the reasons why the objects of a namespace may lack connections.
 func (g *Graphs) checkHeartbeat(ctx context.Context, name string, n *namespace) (gaps []string) {
 	const remedy = "; ask a cluster administrator to run: kubectl bulkhead status"
 	var lease coordinationv1.Lease
@@ -68,7 +68,7 @@ func (g *Graphs) checkHeartbeat(ctx context.Context, name string, n *namespace) 
 		return []string{fmt.Sprintf("the age of the published connections is unknown (%v)%s", err, remedy)}
 	}
 	beat := servicegraph.HeartbeatOf(&lease)
-	n.asOf = beat.At
+	n.asOf, n.unreported = beat.At, beat.Incomplete
 	if age := g.Now().Sub(beat.At); age > beat.ValidFor {
 		age = age.Round(time.Second)
 		return []string{fmt.Sprintf("the published connections are stale: no daemon has updated them for %v%s", age, remedy)}

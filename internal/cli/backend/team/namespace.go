@@ -22,8 +22,10 @@ import (
 type namespace struct {
 	name string
 	now  time.Time
-	gaps []string  // why connections may be missing
-	asOf time.Time // when the daemons last checked the graphs; zero if that is unknown
+	gaps []string // why connections may be missing
+
+	unreported bool      // calls of some pods may be missing, in any namespace
+	asOf       time.Time // when the daemons last checked the graphs; zero if that is unknown
 
 	index     *identity.Index
 	view      *identity.View // has the namespace's services and their peers

@@ -53,6 +53,7 @@ type Evidence struct {
 	RouteParents map[identity.Service][]string // the IngressClasses and Gateways that each controller serves, sorted
 	Gaps         []string                      // why edges of any service may be missing, sorted
 	Absences     state.Absences                // the missing nodes that concern only some services
+	Unreported   bool                          // a missing node may have run pods
 	Unread       []string                      // why Unseen may be incomplete
 
 	ledgers map[uint64]string // a node for each [Report.Ledger]
@@ -226,6 +227,9 @@ func (ev *Evidence) add(node string, r *Report, concerned map[identity.Service]b
 		ev.Absences = append(ev.Absences, state.Absence{Node: node, Gap: gap, Services: concerned})
 	} else if r.Missing != "" {
 		ev.Gaps = append(ev.Gaps, gap)
+	}
+	if isIdle := concerned != nil && len(concerned) == 0; r.Missing != "" && !isIdle {
+		ev.Unreported = true
 	}
 	for _, s := range r.Services {
 		s.addTo(ev.Services)

@@ -49,6 +49,7 @@ func (q *Service) propose(ctx context.Context, r api.ProposalRequest, cannotAsk 
 		Deleted:      q.Observer.IsDeleted,
 		Retired:      q.Observer.Retired(ev.Edges),
 		RouteParents: ev.RouteParents,
+		Unreported:   ev.Unreported,
 		Listening:    map[identity.Service][]identity.ContainerPort{},
 	}
 	if r.AcceptedOnly {
