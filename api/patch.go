@@ -149,6 +149,8 @@ type PermissionChange struct {
 	Loses     string   `json:"loses,omitempty"`
 	Temporary bool     `json:"temporary,omitempty"` // the difference ends when a rule expires
 
+	OtherNodes bool `json:"otherNodes,omitempty"` // the peer is some or all nodes other than that of the workload
+
 	// NotBlocked says why this end may let the lost calls pass anyway: because of its mode, its namespace or its node.
 	NotBlocked string `json:"notBlocked,omitempty"`
 

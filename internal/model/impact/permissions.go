@@ -182,6 +182,7 @@ func rowsOf(u *effect.Universe, changes []timedChange) (out []api.PermissionChan
 func rowOf(u *effect.Universe, c timedChange) api.PermissionChange {
 	c.Except = effect.Together(c.Except)
 	row := api.PermissionChange{Service: c.Subject.Name, Direction: c.Direction.String(), Peer: c.Peer.Name, Temporary: c.temporary}
+	row.OtherNodes = c.Peer.Kind == effect.OtherNodes
 	row.Display.Peer = apirow.IfOther(c.Peer.DisplayName(u.Words), row.Peer)
 	row.Display.Except = effect.DisplayAll(u.Words, c.Except)
 	if i := slices.Index(row.Display.Except, row.Display.Peer); i >= 0 && c.Peer == u.Stranger { // on a host, both are "every container"

@@ -11,7 +11,6 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
-	"github.com/bulkhead-firewall/bulkhead/internal/rules/effect"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/proposal"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/reasons"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
@@ -131,7 +130,7 @@ func (r *Run) checkVerdict(ctx context.Context, now *Facts, q api.Question, deny
 	questions, _ := r.questionsOf(ctx, q.Service) // on an error, nodes may be forwarding the port
 	keepsNodes := deny && slices.ContainsFunc(questions, func(o api.Question) bool { return o.ID == q.ID && keepsAddresses(o) })
 	defeatsAnswer := func(x api.PermissionChange) bool {
-		return isAboutOutsideClients(x) && (!keepsNodes || !strings.HasPrefix(x.Peer, effect.OtherNodesName))
+		return isAboutOutsideClients(x) && (!keepsNodes || !x.OtherNodes)
 	}
 
 	for _, c := range namedPorts(q) {

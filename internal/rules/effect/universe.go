@@ -216,7 +216,7 @@ func (u *Universe) addHosts() {
 				slices.Contains(endpoints, a))
 			if !seen[signature] {
 				seen[signature] = true
-				nodes = append(nodes, &Party{Kind: OtherNodes, Name: OtherNodesName, Variant: name, Addrs: []netip.Addr{a}})
+				nodes = append(nodes, &Party{Kind: OtherNodes, Name: "other nodes", Variant: name, Addrs: []netip.Addr{a}})
 			}
 		}
 	}
@@ -225,6 +225,3 @@ func (u *Universe) addHosts() {
 	}
 	u.hosts = append(u.hosts, nodes...)
 }
-
-// OtherNodesName begins the name of each party of the kind [OtherNodes].
-const OtherNodesName = "other nodes"
