@@ -163,6 +163,25 @@ func TestNobodyKeepsForwardedPods(t *testing.T) {
 	}
 }
 
+func TestAllowedNodeLeavesNodePortOpen(t *testing.T) {
+	roottest.Need(t)
+	s := placed(t, "21112211", "learn", "")
+	if !s.reaches("shop/near-1", "n1:30080") {
+		t.Fatal("the call fails without policies")
+	}
+	for _, client := range []string{"shop/near", "node:n1"} {
+		s.await(`bulkhead graph -o json | tr -d ' \n'`, fmt.Sprintf(`"client":%q,"server":"shop/site"`, client))
+	}
+
+	const protect = "bulkhead protect shop/site --accept traffic,start --yes"
+	s.run(4, protect+" --answer published:shop/site:TCP/80=nobody")
+	s.run(0, s.printed(s.run(4, protect), "run:")+" --yes")
+	s.run(0, protect, "some ports of shop/site")
+	if !s.reaches("203.0.113.9", "n1:30080") {
+		t.Error("the port is closed, although protect lists it as open")
+	}
+}
+
 // TestNobodyKeepsPodsOfMissingNode is like TestNobodyKeepsForwardedPods for a call that no daemon has seen at its client.
 func TestNobodyKeepsPodsOfMissingNode(t *testing.T) {
 	roottest.Need(t)

@@ -135,7 +135,7 @@ func (r *run) takeAll(ctx context.Context) error {
 		return err
 	}
 	r.NoteExposure(ctx)
-	r.open = r.NoteOpen()
+	r.open = r.NoteOpen(ctx)
 	if err := r.checkAnswers(ctx); err != nil {
 		return err
 	}

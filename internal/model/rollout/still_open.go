@@ -1,9 +1,11 @@
 package rollout
 
 import (
+	"context"
 	"slices"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/exposure"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/advice"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
@@ -11,7 +13,7 @@ import (
 
 // NoteOpen names what the enforced policies of a run leave open, in a few words each. It adds notes with the commands
 // that restrict it, because no run takes an optional step by itself.
-func (r *Run) NoteOpen() (open []string) {
+func (r *Run) NoteOpen(ctx context.Context) (open []string) {
 	words := r.Facts.Words
 	add := func(part string, flag Action, format string, services []string) {
 		if len(services) == 0 {
@@ -37,12 +39,13 @@ func (r *Run) NoteOpen() (open []string) {
 	}
 
 	var anyClient, anyName []string
+	forwarded := r.openThroughNodes(ctx)
 	for _, s := range r.Report.Services {
 		x := r.exposures[s.Name]
 		if s.Stage != Enforced || x == nil {
 			continue
 		}
-		if x.Ingress.Isolated && x.Restrictions != nil && x.Restrictions.OpenToAll() {
+		if x.Ingress.Isolated && (x.Restrictions != nil && x.Restrictions.OpenToAll() || forwarded[s.Name]) {
 			anyClient = append(anyClient, s.Name)
 		}
 		if x.Lookups == nil {
@@ -73,6 +76,20 @@ func (r *Run) NoteOpen() (open []string) {
 		open = append(open, "services that you add later")
 	}
 	return open
+}
+
+// openThroughNodes returns the services that admit a node to a port which that node forwards for any client.
+func (r *Run) openThroughNodes(ctx context.Context) map[string]bool {
+	services := map[string]bool{}
+	for _, e := range r.Facts.Graph.Edges {
+		if _, isOtherNode := identity.NodeName(e.Client); isOtherNode && e.Verdict == api.VerdictAllow && r.Opts.Selects(e.Server) {
+			questions, _ := r.questionsOf(ctx, e.Server) // the run that needs them reports the error
+			if slices.ContainsFunc(questions, func(q api.Question) bool { return q.Ports != "" && decidesClient(q, e) }) {
+				services[e.Server] = true
+			}
+		}
+	}
+	return services
 }
 
 // onHostNetwork names the services and containers of the run to which no policy applies.
