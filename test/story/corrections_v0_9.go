@@ -17,6 +17,10 @@ var correctionsOfV09 = []*correction{
 		},
 	},
 	{
+		since: "v0.9.0", commands: "`alerts`",
+		result: "The outage of a node gets no second `daemon-down` alert when the daemon that reported it restarts, or when another one takes over.",
+	},
+	{
 		since: "v0.9.0", commands: "`protect`",
 		result: "After the answer `nobody` for a port that nodes do not forward, a rule for nodes no longer causes exit code 4 and the advice to deny `world`.",
 	},

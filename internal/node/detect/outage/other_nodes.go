@@ -88,6 +88,9 @@ func (m *Monitor) checkNodes() {
 	_, missing := m.env.Hub.Nodes()
 	missing = slices.DeleteFunc(missing, func(n api.MissingNode) bool { return m.hooks.Leaving(n.Node) })
 	for _, n := range m.overdue(m.Down(missing), m.isReporter()) {
+		if m.isReported(n.Node) {
+			continue
+		}
 		a := m.newAlert(alert.DaemonDown, alert.High)
 		a.Reason = fmt.Sprintf("the daemon of %s has not answered since %s: %s", n.Node, n.Since.UTC().Format(time.RFC3339), n.Effect)
 		a.Server = alert.Party{Service: nodePeer + n.Node}
@@ -106,6 +109,13 @@ func (m *Monitor) checkNodes() {
 		a.Advice += "; as a last resort, to allow all traffic meanwhile: " + a.Suggest(command.AllModes("learn"), advice.Open) + where
 		m.env.Alerts.Send(a)
 	}
+}
+
+// isReported reports whether the current outage of a node has an alert, from another reporter or from before a restart.
+func (m *Monitor) isReported(node string) bool {
+	return slices.ContainsFunc(m.hooks.Alerts(alert.DaemonDown), func(a alert.Alert) bool {
+		return a.Server.Service == nodePeer+node && a.Details.Ended.IsZero()
+	})
 }
 
 // nodePeer is followed by the name of a node in the name of a peer; see [identity.NodeName].

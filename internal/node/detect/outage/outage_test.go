@@ -29,6 +29,7 @@ type rig struct {
 	now         time.Time
 	alive, down []string
 	alerts      []alert.Alert
+	retained    []alert.Alert // of other daemons
 }
 
 func (r *rig) Send(a alert.Alert)                                          { r.alerts = append(r.alerts, a) }
@@ -49,6 +50,7 @@ func newRig(t *testing.T) *rig {
 		StartsOpen:   r.node.Attach.StartsWithoutDaemon,
 		Published:    func(node string) int { return map[string]int{"c": 2}[node] },
 		Leaving:      r.node.Kubernetes.RemovesNode,
+		Alerts:       func(alert.Kind) []alert.Alert { return r.retained },
 		RulesRemoved: r.node.History.RulesRemoved,
 	})
 	return r
@@ -84,6 +86,27 @@ func TestNodeWithoutDaemon(t *testing.T) {
 }
 
 // A frozen daemon that continues may run its checks before it restarts.
+func TestOutageOutlastsItsReporter(t *testing.T) {
+	for name, tt := range map[string]struct {
+		node  string
+		ended time.Time
+		want  int
+	}{
+		"the same outage":   {"node:c", time.Time{}, 0},
+		"an earlier outage": {"node:c", time.Unix(1, 0), 1},
+		"another node":      {"node:d", time.Time{}, 1},
+	} {
+		r := newRig(t)
+		r.down = []string{"c"}
+		r.retained = []alert.Alert{{Kind: alert.DaemonDown, Server: alert.Party{Service: tt.node}, Details: &alert.Details{Ended: tt.ended}}}
+		r.Check()
+		r.now = r.now.Add(time.Minute)
+		if r.Check(); len(r.alerts) != tt.want {
+			t.Errorf("%s: got %+v, want %d alerts", name, r.alerts, tt.want)
+		}
+	}
+}
+
 func TestOvertakenDaemonKeepsFailedStarts(t *testing.T) {
 	r := newRig(t)
 	r.Open()
