@@ -279,6 +279,9 @@ func (p *player) watchWrites(c *command, cmd *exec.Cmd) {
 	c.interrupted = map[call]string{}
 	observe := func(w write) {
 		defer close(w.resume)
+		if p.terminal.daemon.ProcessState != nil { // the matrix needs all daemons
+			return
+		}
 		between := p.observeBetween()
 		for x := range p.observed {
 			if between.verdicts[x].passes == no && c.interrupted[x] == "" {

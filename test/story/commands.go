@@ -99,6 +99,9 @@ var commands = []*action{
 	{name: "attend", args: "PROJECT narrow|keep", take: (*player).attend},
 	// Like finish, after a call from an address that may have been a job's.
 	{name: "unidentified", args: "SERVICE addresses|nobody", take: (*player).meetUnidentified},
+	// A pod calls a node port of the Nth node, and the user answers that nobody outside may call it. With dead, the daemon
+	// of the pod's node is down all the while.
+	{name: "node-port", args: "SERVICE SERVICE N [dead]", take: (*player).meetNodePort},
 
 	// Apply one of policyKinds. The number seeds its details.
 	{name: "policy", args: "KIND PROJECT N", weight: 3, take: (*player).applyPolicy, draw: func(g *generator) []string {

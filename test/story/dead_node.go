@@ -16,10 +16,15 @@ func (p *player) dryProtect() *command {
 
 // planWithoutNode is dryProtect while the user's node does not answer, and Kubernetes has not noticed yet.
 func (p *player) planWithoutNode() *command {
+	defer p.failExec()()
+	return p.dryProtect()
+}
+
+// failExec makes each exec in the daemon's pod on the user's node fail.
+func (p *player) failExec() (restore func()) {
 	c, exec := p.engine.(*cluster), pathOf(daemonPod(p.terminal))+"/exec"
 	c.daemons.Delete(exec)
-	defer c.daemons.Store(exec, p.terminal.socket())
-	return p.dryProtect()
+	return func() { c.daemons.Store(exec, p.terminal.socket()) }
 }
 
 // enforcedBy returns the services that a run of protect would enforce.

@@ -101,7 +101,7 @@ var events = []*action{
 	{name: "heal", take: func(p *player, _ []string) { p.partition(false) }},
 }
 
-const deployOptions = "[tier=front|data|batch|infra] [job] [gitlab] [stateful] [published] [cluster-ip] [udp] [resolver] [recursor] [shares=SERVICE] [image=SERVICE] [host=1|2] [cookie=HEX]"
+const deployOptions = "[tier=front|data|batch|infra] [job] [gitlab] [stateful] [published] [cluster-ip] [node-port] [udp] [resolver] [recursor] [shares=SERVICE] [image=SERVICE] [host=1|2] [cookie=HEX]"
 
 // visitor is a container that comes and goes without a call.
 const visitor = "tmp/once"
@@ -133,6 +133,7 @@ func newService(id string, options []string) *service {
 		stateful:  slices.Contains(options, "stateful"),
 		published: slices.Contains(options, "published"),
 		exposed:   slices.Contains(options, "cluster-ip"),
+		forwarded: slices.Contains(options, "node-port"),
 		echoes:    slices.Contains(options, "udp"),
 		resolves:  slices.Contains(options, "resolver"),
 		recurses:  slices.Contains(options, "recursor"),

@@ -14,14 +14,20 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/lab/bpfpath"
 )
 
+const (
+	firstNodePort   = 31000
+	lastServiceSlot = 255 // Services with a node port take their cluster IPs from the end of the range
+)
+
 // expose creates the Services of a pod.
 func (c *cniHost) expose(p *pod) {
 	s, f := p.service, c.w.families()[0]
 	put := func(name, clusterIP string, ports ...object) {
-		c.objects.put(object{
-			"apiVersion": "v1", "kind": "Service", "metadata": object{"name": name, "namespace": s.project},
-			"spec": object{"clusterIP": clusterIP, "selector": object{"app": s.app}, "ports": ports},
-		})
+		spec := object{"clusterIP": clusterIP, "selector": object{"app": s.app}, "ports": ports}
+		if ports[0]["nodePort"] != nil {
+			spec["type"] = "NodePort"
+		}
+		c.objects.put(object{"apiVersion": "v1", "kind": "Service", "metadata": object{"name": name, "namespace": s.project}, "spec": spec})
 	}
 
 	if s.resolves {
@@ -31,6 +37,10 @@ func (c *cniHost) expose(p *pod) {
 		s.clusterIP, s.firstBackend = netip.MustParseAddr(fmt.Sprintf(f.services, p.serial)), p
 		put(fmt.Sprint("balancer", p.serial), s.clusterIP.String(), object{"name": "web", "port": webPort},
 			object{"name": "data", "port": dataPort}, object{"name": "echo", "protocol": "UDP", "port": echoPort})
+	}
+	if s.forwarded && c.w.kubernetes && !s.entry.IsValid() {
+		s.entry = netip.AddrPortFrom(netip.MustParseAddr(fmt.Sprintf(f.services, lastServiceSlot-p.serial)), uint16(firstNodePort+p.serial))
+		put(fmt.Sprint("entry", p.serial), s.entry.Addr().String(), object{"port": webPort, "nodePort": s.entry.Port()})
 	}
 }
 
@@ -60,6 +70,9 @@ func (w *world) routeServices() {
 			route(identity.TCP, s.clusterIP, dataPort, s, dataPort)
 			route(identity.UDP, s.clusterIP, echoPort, s, echoPort)
 		}
+		if s.entry.IsValid() {
+			route(identity.TCP, s.entry.Addr(), webPort, s, webPort)
+		}
 	}
 	if !changed {
 		return
@@ -71,6 +84,7 @@ func (w *world) routeServices() {
 		rules = append(rules, fmt.Sprintf("add rule %s proxy services %[1]s daddr %s %s dport %d dnat to %s",
 			version, r.Addr.Addr(), strings.ToLower(r.Protocol.String()), r.Addr.Port(), r.Backends[0]))
 	}
+	rules = append(rules, w.nodePortRules(version)...)
 	for _, h := range w.hosts {
 		h.run("nft -f -", rules...)
 		h.sysctl("netfilter/nf_conntrack_udp_timeout", "180") // a late response must find its translation, also on a busy machine
@@ -78,6 +92,19 @@ func (w *world) routeServices() {
 			must(h.datapath.SetServices(slices.Collect(maps.Values(w.routes))))
 		}
 	}
+}
+
+// nodePortRules forward the node ports. Like those of kube-proxy, they masquerade every client.
+func (w *world) nodePortRules(version string) (rules []string) {
+	const mark = "0x4000"
+	for _, s := range filter(w.running(), func(s *service) bool { return s.entry.IsValid() }) {
+		rules = append(rules, fmt.Sprintf("add rule %s proxy services fib daddr type local tcp dport %d meta mark set %s dnat to %s",
+			version, s.entry.Port(), mark, netip.AddrPortFrom(w.newest(s.id).addrs[0], webPort)))
+	}
+	if len(rules) == 0 {
+		return nil
+	}
+	return append(rules, "table "+version+" proxy { chain sources { type nat hook postrouting priority 100; meta mark "+mark+" masquerade; }; }")
 }
 
 // forgetEndedBackends removes the translations that lead to no running pod. A denied attempt leaves one for two minutes,

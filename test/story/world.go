@@ -98,6 +98,9 @@ type service struct {
 	clusterIP    netip.Addr // of that Service
 	firstBackend *pod
 
+	forwarded bool           // in Kubernetes, another Service gives webPort a node port
+	entry     netip.AddrPort // the cluster IP of that Service, and the node port
+
 	shares *service // it has no network of its own, and uses this service's
 	cookie []byte   // the DNS cookie of its queries
 }
