@@ -36,8 +36,12 @@ func (p *player) meetNodePort(args []string) {
 	}
 	// An end that does not run on the entry node sees that node as its peer.
 	entryName := "node:" + entry.name()
-	isAtServer := func(e edge) bool { return p.isEdgeOf(x)(e) || e.Client == entryName && p.includes(e.Server, "", server.id) }
-	isAtClient := func(e edge) bool { return p.isEdgeOf(x)(e) || e.Server == entryName && p.includes(e.Client, "", client.id) }
+	isAtServer := func(e edge) bool {
+		return p.isEdgeOf(x)(e) || e.Client == entryName && p.includes(e.Server, "", server.id)
+	}
+	isAtClient := func(e edge) bool {
+		return p.isEdgeOf(x)(e) || e.Server == entryName && p.includes(e.Client, "", client.id)
+	}
 	makeCall := func() bool {
 		if !passes() {
 			return false
