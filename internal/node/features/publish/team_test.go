@@ -286,4 +286,20 @@ func TestTeamInfersNodePortClients(t *testing.T) {
 	if !strings.Contains(want.YAML, "app: worker") || !strings.Contains(got.YAML, "app: worker") {
 		t.Errorf("daemon:\n%s\nteam:\n%s", want.YAML, got.YAML)
 	}
+
+	// Its question lacks the pods of a missing node, whatever their namespace.
+	lacksPods := func(p api.Proposal, err error) bool {
+		c.check(err)
+		return slices.ContainsFunc(p.Questions, func(q api.Question) bool { return q.Unreported })
+	}
+	if lacksPods(want, nil) || lacksPods(got, nil) {
+		t.Error("a question lacks pods although no node is missing")
+	}
+	c.server.Apply(t, `{kind: Pod, metadata: {namespace: secret, name: p}, spec: {nodeName: node2}, status: {podIP: 10.89.0.1, podIPs: [{ip: 10.89.0.1}]}}`)
+	c.await(func() bool { return c.Index.Find("secret", "p") != nil })
+	c.advance(time.Minute)
+	c.publish()
+	if daemon, team := lacksPods(c.Query.Propose(t.Context(), request)), lacksPods(c.team("shop").Propose(t.Context(), request)); !daemon || !team {
+		t.Errorf("the daemon's question lacks pods: %t, the team's: %t; want both", daemon, team)
+	}
 }
