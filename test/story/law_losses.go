@@ -161,8 +161,11 @@ func deploymentOf(s *service) object {
 	return object{"apiVersion": "apps/v1", "kind": "Deployment", "metadata": object{"name": s.name, "namespace": s.project}}
 }
 
-// patchAsAdvised sends the request of a kubectl command that patches a Deployment.
+// patchAsAdvised sends the request of a kubectl command that patches a Deployment, or waits for its rollout.
 func (c *cluster) patchAsAdvised(line string) {
+	if strings.Contains(line, " rollout status deployment ") { // followTemplate has ended it
+		return
+	}
 	var namespace, name, patch string
 	_, err := fmt.Sscanf(line, "kubectl -n %s patch deployment %s --type=merge -p %s", &namespace, &name, &patch)
 	must(err)

@@ -11,5 +11,5 @@ type Controller struct {
 	Kind, Name string // as kubectl takes them
 	Selector   metav1.LabelSelector
 	Labels     identity.Labels // of its pod template
-	Rolls      bool            // it replaces its pods when the template changes
+	Rolls      bool            // it replaces all its pods when the template changes
 }

@@ -62,7 +62,8 @@ type relabeler struct {
 }
 
 // advise returns the commands that restore the labels of a service. It returns nil unless they restore all of its policies.
-// needsMode reports whether the service may still lack its mode afterwards, and setting it at once blocks no call.
+// needsMode reports whether the service may still lack its mode afterwards. The commands then end by waiting for their
+// rollouts, because the mode would block the calls of pods that still have the wrong labels.
 func (l relabeler) advise(ctx context.Context, f finding) (list []advice.Advice, needsMode bool) {
 	r := l.records[f.subject]
 	if len(r.Labels) == 0 {
@@ -72,7 +73,10 @@ func (l relabeler) advise(ctx context.Context, f finding) (list []advice.Advice,
 		return protectionOf(l.state, f.subject, []*identity.Workload{x})
 	}
 
-	wouldBlock := false // the pods keep the wrong labels until a rollout ends
+	var waits []advice.Advice
+	step := func(line string) advice.Advice {
+		return advice.Advice{Command: line, Purpose: advice.Relabel, Services: []string{f.String()}}
+	}
 	for _, x := range l.state.View.In(f.Namespace) {
 		isMember := x.Service == f.Service && l.counts(l.state, x)
 		if !isMember || r.Parts&^protectionOfPod(x).active() == 0 {
@@ -88,25 +92,31 @@ func (l relabeler) advise(ctx context.Context, f finding) (list []advice.Advice,
 		patch, restored := l.patchFor(r, x), *x
 		restored.Labels = patch.applyTo(x.Labels)
 		before, after := protectionOfPod(x), protectionOfPod(&restored)
-		helps := r.Parts&^before.written != 0 || after.mode == policy.Enforce
-		restoresPolicies := helps && r.Parts&^after.written == 0
-		if !restoresPolicies || l.needsNewLabels(r, x, restored.Labels) {
+		needsMode = needsMode || after.mode != policy.Enforce
+		if r.Parts&^before.written == 0 && after.mode != policy.Enforce { // it lacks only the mode, which no label restores
+			continue
+		}
+		if r.Parts&^after.written != 0 || l.needsNewLabels(r, x, restored.Labels) {
 			return nil, false
 		}
-		needsMode = needsMode || after.mode != policy.Enforce
-		wouldBlock = wouldBlock || before.written != 0
-		line := l.command(ctx, x, patch)
+		line, wait := l.commands(ctx, x, patch)
 		if line == "" {
 			return nil, false
 		}
-		list = advice.Merge(list, advice.Advice{Command: line, Purpose: advice.Relabel, Services: []string{f.String()}})
+		list = advice.Merge(list, step(line))
+		if wait != "" {
+			waits = advice.Merge(waits, step(wait))
+		}
 	}
-	slices.SortFunc(list, func(a, b advice.Advice) int { return strings.Compare(a.Command, b.Command) })
-	return list, needsMode && !wouldBlock
+	if needsMode {
+		list = append(list, waits...)
+	}
+	slices.SortFunc(list, func(a, b advice.Advice) int { return strings.Compare(a.Command, b.Command) }) // label, patch, rollout
+	return list, needsMode
 }
 
-// patchFor restores the labels that any policy selects. It removes a label only if a recorded policy rejects it, because the
-// record also lacks those that differ between pods.
+// patchFor restores the labels that any policy selects. It removes a label only if a recorded policy rejects it and accepts its
+// absence, because the record also lacks derived labels and those that differ between pods.
 func (l relabeler) patchFor(r record, x *identity.Workload) labelPatch {
 	patch := labelPatch{}
 	for _, p := range l.state.Policies.Set.Policies() {
@@ -114,7 +124,7 @@ func (l relabeler) patchFor(r record, x *identity.Workload) labelPatch {
 			for _, term := range termsOf(&p.Spec.PodSelector) {
 				_, had := r.Labels[term.Key()]
 				isAdded := !had && !naming.PerWorkload[term.Key()]
-				if isAdded && !term.Matches(labels.Set(x.Labels)) {
+				if isAdded && !term.Matches(labels.Set(x.Labels)) && term.Matches(labels.Set{}) {
 					patch[term.Key()] = nil
 				}
 			}
@@ -177,24 +187,26 @@ func selects(s *metav1.LabelSelector, set identity.Labels) bool {
 	return err == nil && selector.Matches(labels.Set(set))
 }
 
-// command returns the line that patches the labels of a pod where they come from, or "" if none would work.
-func (l relabeler) command(ctx context.Context, x *identity.Workload, patch labelPatch) string {
+// commands returns the line that patches the labels of a pod where they come from, or "" if none would work. If that begins
+// a rollout, wait is the line that waits for its end.
+func (l relabeler) commands(ctx context.Context, x *identity.Workload, patch labelPatch) (line, wait string) {
 	kubectl := "kubectl -n " + quote.Shell(x.Namespace)
 	if x.Ownership == identity.ByOwner || naming.HasControllerLabels(x.Labels) {
 		c, found := l.controllerOf(ctx, x)
 		template := patch.applyTo(c.Labels)
 		switch {
 		case !found:
-			return ""
+			return "", ""
 		case !selects(&c.Selector, template): // a selector is immutable
-			return ""
+			return "", ""
 		case maps.Equal(template, c.Labels): // only the pod was changed
 		case c.Rolls:
 			text, _ := json.Marshal(patch) // it has only strings
 			body := fmt.Sprintf(`{"spec":{"template":{"metadata":{"labels":%s}}}}`, text)
-			return fmt.Sprintf("%s patch %s %s --type=merge -p %s", kubectl, c.Kind, quote.Shell(c.Name), quote.Shell(body))
+			object := c.Kind + " " + quote.Shell(c.Name)
+			return kubectl + " patch " + object + " --type=merge -p " + quote.Shell(body), kubectl + " rollout status " + object
 		default:
-			return ""
+			return "", ""
 		}
 	}
 
@@ -206,7 +218,7 @@ func (l relabeler) command(ctx context.Context, x *identity.Workload, patch labe
 		}
 		words = append(words, quote.Shell(word))
 	}
-	return strings.Join(words, " ")
+	return strings.Join(words, " "), ""
 }
 
 // controllerOf finds the controller of a pod by its selector and its name, because the selectors of controllers can overlap.

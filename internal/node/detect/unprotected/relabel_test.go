@@ -135,34 +135,53 @@ func TestAdviceRestoresLabels(t *testing.T) {
 
 // A renamed service loses its mode with its labels, because they tie it to its former name.
 func TestAdviceRestoresLabelsAndMode(t *testing.T) {
-	r := newDeployment(t)
-	r.stop()
-	r.rollOut(identity.Labels{"app": "redis"})
-	r.start()
-	r.label("shop", map[string]string{"web": "enforce", "api": "enforce"})
+	const (
+		patch = `kubectl -n shop patch deployment shop-db --type=merge -p '{"spec":{"template":{"metadata":{"labels":{"app":"db"}}}}}'`
+		wait  = "kubectl -n shop rollout status deployment shop-db"
+		mode  = "bulkhead mode shop/db enforce"
+	)
+	rollOut := func(r *rig) { r.rollOut(identity.Labels{"app": "redis"}) }
+	for _, tt := range []struct {
+		name, policy string // in addition to those of newDeployment
+		happen       func(*rig)
+		want         []string
+	}{
+		{name: "a rollout", happen: rollOut, want: []string{patch, wait, mode}},
+		{
+			name: "a policy isolates the pods with the wrong labels", policy: "podSelector: {}, policyTypes: [Egress]",
+			happen: rollOut, want: []string{patch, wait, mode},
+		},
+		{
+			name: "a policy selects a derived label", policy: "podSelector: {matchLabels: {bulkhead.dev/service: db}}, policyTypes: [Egress]",
+			happen: rollOut, want: []string{patch, wait, mode},
+		},
+		{name: "one of two replicas", happen: func(r *rig) {
+			replica := *r.db()
+			replica.ID, replica.Name, replica.Addrs = "shop/replica", "shop-db-2", nil
+			r.Index.Upsert(replica)
+			r.setLabels(patched(r.db().Labels, identity.Labels{"app": "redis"}))
+		}, want: []string{"kubectl -n shop label pod shop-db-1 --overwrite app=db", mode}},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			r := newDeployment(t)
+			if tt.policy != "" {
+				r.object("shop/more", tt.policy)
+			}
+			r.expect()
+			r.stop()
+			r.label("shop", map[string]string{"web": "enforce", "api": "enforce"})
+			tt.happen(r)
+			r.start()
 
-	list := r.expect("the labels no longer match Policy shop/db").Details.Advice
-	if len(list) != 2 || list[0].Purpose != advice.Relabel || list[1].Command != "bulkhead mode shop/db enforce" {
-		t.Errorf("got %+v, want the commands that restore the labels and the mode", list)
+			var got []string
+			for _, x := range r.expect("the labels no longer match Policy shop/db").Details.Advice {
+				got = append(got, x.Command)
+			}
+			if !slices.Equal(got, tt.want) {
+				t.Errorf("got %q, want %q", got, tt.want)
+			}
+		})
 	}
-}
-
-// The pods with the wrong labels run until the rollout ends, and lack the rules for their calls.
-func TestModeWaitsForTheLabelsOfIsolatedPods(t *testing.T) {
-	r := newDeployment(t)
-	r.object("shop/closed", "podSelector: {}, policyTypes: [Egress]")
-	r.expect()
-	r.stop()
-	r.label("shop", map[string]string{"web": "enforce", "api": "enforce"})
-	r.rollOut(identity.Labels{"app": "redis"})
-	r.start()
-
-	list := r.expect("the labels no longer match Policy shop/db").Details.Advice
-	if len(list) != 1 || list[0].Purpose != advice.Relabel {
-		t.Fatalf("got %+v, want only the command that restores the labels", list)
-	}
-	r.kubectl(list[0].Command)
-	r.expect("restore it: bulkhead mode shop/db enforce;")
 }
 
 func TestLostModeRestoresNoLabels(t *testing.T) {

@@ -16,7 +16,10 @@ type controllerObject struct {
 		Selector       metav1.LabelSelector
 		Template       struct{ Metadata metav1.ObjectMeta }
 		Paused         bool
-		UpdateStrategy struct{ Type string }
+		UpdateStrategy struct {
+			Type          string
+			RollingUpdate struct{ Partition int }
+		}
 	}
 }
 
@@ -26,7 +29,7 @@ func (k *API) Controllers(ctx context.Context, namespace string) (out []state.Co
 		err := restclient.List(ctx, k.Client(), "/apis/apps/v1/namespaces/"+namespace+"/"+kind+"s", func(o controllerObject) {
 			out = append(out, state.Controller{
 				Kind: kind, Name: o.Metadata.Name, Selector: o.Spec.Selector, Labels: o.Spec.Template.Metadata.Labels,
-				Rolls: !o.Spec.Paused && o.Spec.UpdateStrategy.Type != "OnDelete",
+				Rolls: !o.Spec.Paused && o.Spec.UpdateStrategy.Type != "OnDelete" && o.Spec.UpdateStrategy.RollingUpdate.Partition == 0,
 			})
 		})
 		if err != nil {
