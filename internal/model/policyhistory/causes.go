@@ -11,6 +11,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
 )
 
 const (
@@ -42,6 +43,9 @@ func (e *Entry) IsNear(at time.Time) bool { return e.distance(at) < maxSkew }
 
 // CausesOf returns the command of each edit that one node saw: for each change, those of its policies and then those of its
 // modes. It is nil for an edit of another tool. Each write explains one edit, which is the nearest in time.
+//
+// A write that the last command has reverted does not explain the last edit of its object, because the node would have seen
+// that revert afterwards. Another tool has then repeated the write, whose own edit the node has missed or dated differently.
 func CausesOf[C journaled](changes []api.ObjectChange, commands []C) [][]C {
 	type write struct {
 		command C
@@ -52,6 +56,7 @@ func CausesOf[C journaled](changes []api.ObjectChange, commands []C) [][]C {
 		change, edit int
 	}
 	var matches []match
+	isRepeated := repetitions(changes, commands)
 	out := make([][]C, len(changes))
 	for i, c := range changes {
 		out[i] = make([]C, len(c.Policies)+len(c.Modes))
@@ -61,12 +66,13 @@ func CausesOf[C journaled](changes []api.ObjectChange, commands []C) [][]C {
 			}
 			writes := command.entry().Writes()
 			for j, seen := range c.Policies {
-				if k := slices.IndexFunc(writes, func(w api.PolicyText) bool { return isEdit(w, seen) }); k >= 0 {
+				k := slices.IndexFunc(writes, func(w api.PolicyText) bool { return isEdit(w, seen) })
+				if k >= 0 && !isRepeated(seen.PolicyName, writes[k].Before, c.Time) {
 					matches = append(matches, match{write{command, k}, i, j})
 				}
 			}
 			for j, seen := range c.Modes {
-				if k := slices.Index(command.entry().Modes, seen); k >= 0 {
+				if k := slices.Index(command.entry().Modes, seen); k >= 0 && !isRepeated(NameOfMode(seen), seen.Before, c.Time) {
 					matches = append(matches, match{write{command, len(writes) + k}, i, len(c.Policies) + j})
 				}
 			}
@@ -84,6 +90,45 @@ func CausesOf[C journaled](changes []api.ObjectChange, commands []C) [][]C {
 		}
 	}
 	return out
+}
+
+// NameOfMode names an edited mode like a policy without a kind.
+func NameOfMode(e api.ModeEdit) api.PolicyName {
+	return api.PolicyName{Namespace: e.Namespace, Name: e.Service}
+}
+
+// repetitions returns a function that reports whether an edit is the last one of its object, and replaces the value that the
+// last command has written at about that time.
+func repetitions[C journaled](changes []api.ObjectChange, commands []C) func(object api.PolicyName, before string, at time.Time) bool {
+	last := map[api.PolicyName]time.Time{}
+	for _, c := range changes {
+		for _, e := range c.Policies {
+			last[e.PolicyName] = ordered.Later(last[e.PolicyName], c.Time)
+		}
+		for _, e := range c.Modes {
+			last[NameOfMode(e)] = ordered.Later(last[NameOfMode(e)], c.Time)
+		}
+	}
+
+	writers, values := map[api.PolicyName]*Entry{}, map[api.PolicyName]string{}
+	for _, command := range commands {
+		e := command.entry()
+		note := func(object api.PolicyName, value string) {
+			if known := writers[object]; known == nil || e.Time.After(known.Time) {
+				writers[object], values[object] = e, value
+			}
+		}
+		for _, p := range e.Policies {
+			note(p.PolicyName, p.After)
+		}
+		for _, m := range e.Modes {
+			note(NameOfMode(m), m.Mode)
+		}
+	}
+	return func(object api.PolicyName, before string, at time.Time) bool {
+		e := writers[object]
+		return e != nil && last[object].Equal(at) && e.IsNear(at) && SameVersion(values[object], before)
+	}
 }
 
 // MayBePlugin reports whether a list of field managers has one of the plugin. A deletion has no manager.

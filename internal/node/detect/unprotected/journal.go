@@ -47,24 +47,35 @@ func (w *Watcher) commandsIn(ctx context.Context, namespaces []string) (out []*p
 	return out
 }
 
-// declaredByPlugin returns the parts that commands of the plugin have taken from a service since its record was made. A
-// journal that cannot be read declares nothing.
+// declaredByPlugin returns the parts that commands of the plugin have taken from a service since its record was made, and that
+// no later command has restored. A journal that cannot be read declares nothing.
 func (w *Watcher) declaredByPlugin(ctx context.Context, read journals, r record, x *identity.Workload) (taken parts) {
-	for _, namespace := range []string{policyhistory.CentralJournal, x.Namespace} {
+	var entries []policyhistory.Entry
+	for _, namespace := range ordered.Union([]string{policyhistory.CentralJournal, x.Namespace}) {
 		for _, e := range w.journalOf(ctx, read, namespace) {
-			if e.Time.Before(r.Since) || e.Declined {
-				continue
+			if !e.Time.Before(r.Since) && !e.Declined && e.IsValidIn(namespace) {
+				entries = append(entries, e)
 			}
+		}
+	}
+	slices.SortStableFunc(entries, func(a, b policyhistory.Entry) int { return b.Time.Compare(a.Time) })
 
-			// A team can write anything into its journal, but change only its own policies.
-			isCentral := namespace == policyhistory.CentralJournal
-			if isCentral && slices.ContainsFunc(e.Modes, func(m api.ModeEdit) bool { return w.lowers(m, r, x) }) {
+	final := map[api.PolicyName]string{} // the value that the last command has given to each policy and mode
+	finalOf := func(object api.PolicyName, written string) string {
+		if _, isOverwritten := final[object]; !isOverwritten {
+			final[object] = written
+		}
+		return final[object]
+	}
+	for _, e := range entries {
+		for _, m := range e.Modes {
+			if m.Mode = finalOf(policyhistory.NameOfMode(m), m.Mode); w.lowers(m, r, x) {
 				taken |= r.Parts &^ r.Missing
 			}
-			for _, edit := range e.Writes() {
-				if edit.Namespace == x.Namespace || isCentral && edit.Namespace == "" {
-					taken |= takenBy(edit, r, x)
-				}
+		}
+		for _, edit := range slices.Backward(e.Writes()) {
+			if edit.After = finalOf(edit.PolicyName, edit.After); edit.Namespace == x.Namespace || edit.Namespace == "" {
+				taken |= takenBy(edit, r, x)
 			}
 		}
 	}

@@ -22,7 +22,7 @@ func (e edits) writes() (out []write) {
 		out = append(out, write{PolicyName: p.PolicyName, before: p.Before, removed: p.Removed})
 	}
 	for _, m := range e.modes {
-		out = append(out, write{PolicyName: api.PolicyName{Namespace: m.Namespace, Name: m.Service}, before: m.Before, mode: m.Mode})
+		out = append(out, write{PolicyName: policyhistory.NameOfMode(m), before: m.Before, mode: m.Mode})
 	}
 	return out
 }

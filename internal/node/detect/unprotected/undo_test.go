@@ -224,3 +224,58 @@ func TestCommandDoesNotHastenAnAlert(t *testing.T) {
 	}
 	r.expect("shop/db, shop/web lost the isolation of ingress")
 }
+
+// A command has removed some protection, and the next one has restored it. Another tool then removes it again.
+func TestRevertedCommandIsNoCause(t *testing.T) {
+	const closed = "podSelector: {}, policyTypes: [Ingress]"
+	record := func(r *rig, skew time.Duration, before, after string) {
+		edit := api.ModeEdit{ModeLabel: api.ModeLabel{Namespace: "shop", Mode: after}, Before: before}
+		r.journal = slices.Insert(r.journal, 0, policyhistory.Entry{Time: r.now.Add(skew), Modes: []api.ModeEdit{edit}})
+		r.now = r.now.Add(time.Second)
+	}
+	toggleMode := func(r *rig, skew time.Duration) {
+		r.label("shop", nil)
+		record(r, skew, "enforce", "")
+		r.label("shop", enforce)
+		record(r, skew, "", "enforce")
+	}
+	missMode := func(r *rig) {
+		record(r, 0, "enforce", "")
+		record(r, 0, "", "enforce")
+	}
+	for _, tt := range []struct {
+		name   string
+		happen func(*rig)
+		want   string
+	}{
+		{"the daemon has missed both commands", missMode, "bulkhead undo 2;"},
+		{"that was long ago", func(r *rig) { missMode(r); r.pass(time.Hour) }, "bulkhead undo 2;"},
+		{"the commands have edited a policy", func(r *rig) {
+			text := r.Desired.Snapshot().Policies.Set.Policies()[0].Text
+			name := api.PolicyName{Kind: policy.KindPolicy, Namespace: "shop", Name: "closed"}
+			r.journal = []policyhistory.Entry{
+				{Time: r.now.Add(time.Second), Policies: []api.PolicyText{{PolicyName: name, After: text}}},
+				{Time: r.now, Policies: []api.PolicyText{{PolicyName: name, Before: text}}},
+			}
+			r.pass(5 * time.Second)
+		}, "bulkhead undo 2;"},
+		{"the user's clock is ahead", func(r *rig) { toggleMode(r, 3*time.Second) }, "bulkhead undo 4;"},
+		{"the removal by the command has the author of an earlier write", func(r *rig) {
+			toggleMode(r, 0)
+			r.changes[1].Who = "kubectl"
+		}, "bulkhead undo 4;"},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			r := newRig(t, inKubernetes)
+			r.run("shop/db")
+			r.object("shop/closed", closed)
+			r.label("shop", enforce)
+			r.expect()
+
+			tt.happen(r)
+			r.object("shop/closed", "")
+			r.label("shop", nil)
+			r.expect("shop/db lost mode enforce (now learn) and the isolation of ingress", "restore it: "+tt.want)
+		})
+	}
+}
