@@ -7,7 +7,6 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
-	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -15,6 +14,8 @@ const (
 	// settleTime is how long a difference must last. It covers the writes of one commit, and the time until the plugin has
 	// recorded its command.
 	settleTime = 15 * time.Second
+	// maxSettleTime limits the wait for further causes, so that an alert is sent within a minute.
+	maxSettleTime = 40 * time.Second
 	// lateEntry is how long journals are read for a difference, because the plugin may first wait for a slow node.
 	lateEntry = 2 * time.Minute
 )
@@ -33,7 +34,7 @@ type finding struct {
 	scope     string
 	workloads []*identity.Workload
 
-	lost   parts // for kindLost, with now and causes
+	lost   parts // for kindLost, with the following three fields
 	now    protection
 	causes []cause
 	began  time.Time
@@ -89,7 +90,7 @@ func (w *Watcher) findings(ctx context.Context, s *state.State, running members)
 			continue
 		}
 
-		if f.kind != kindRenamed && !w.hasLasted(&f) {
+		if f.kind != kindRenamed && !w.hasLasted(f) {
 			waiting = true
 			continue
 		}
@@ -97,11 +98,8 @@ func (w *Watcher) findings(ctx context.Context, s *state.State, running members)
 			if declared := f.lost & w.declared(ctx, read, f, workloads[0]); declared != 0 {
 				w.accept(sub, r.Parts&^declared)
 				f.lost &^= declared
-				if f.lost != 0 && !w.hasLastedSinceLastCause(&f) { // the command may have begun the difference
-					waiting = true
-					continue
-				}
 			}
+			f.began, f.causes = w.lapseOf(sub).causesOf(f.lost)
 			if r = w.records[sub]; f.lost&^f.now.written&^r.Missing != 0 {
 				r.Missing |= f.lost &^ f.now.written
 				w.put(sub, r)
@@ -128,25 +126,18 @@ func isDecided(s *state.State, service identity.Service) bool {
 	return mode.Mode != policy.Enforce && mode.Source >= state.FromAnnotation && mode.Source != state.FromAll
 }
 
-// hasLasted reports whether a finding is due, and sets its beginning and its causes.
-func (w *Watcher) hasLasted(f *finding) bool {
+// hasLasted reports whether a finding is due. One with a cause also waits for a pause in the causes of all subjects. The edits
+// of one tool are then reported together, and a command that began the difference does not shorten the wait for them.
+func (w *Watcher) hasLasted(f finding) bool {
 	l, now := w.lapseOf(f.subject), w.env.Now()
 	if l.since.IsZero() {
 		l.since = now
 	}
-	f.began, f.causes = l.since, l.causes
-	if len(l.causes) > 0 {
-		f.began = l.causes[0].at
+	wait := settleTime
+	if len(l.causes) > 0 && now.Sub(w.lastCause) < settleTime {
+		wait = maxSettleTime
 	}
-	return w.records[f.subject].Alert.Kind == f.kind || !now.Before(l.since.Add(settleTime))
-}
-
-// hasLastedSinceLastCause is like hasLasted, but no longer counts the time before the latest cause of a finding.
-func (w *Watcher) hasLastedSinceLastCause(f *finding) bool {
-	if l := w.lapseOf(f.subject); len(l.causes) > 0 {
-		l.since = ordered.Later(l.since, l.causes[len(l.causes)-1].at)
-	}
-	return w.hasLasted(f)
+	return w.records[f.subject].Alert.Kind == f.kind || now.Sub(l.since) >= wait
 }
 
 // declared returns the parts that commands have taken without a change that this daemon has seen them make.

@@ -24,9 +24,18 @@ type lapse struct {
 // add notes a cause. Beyond the limit, the last one stands for all others, and cannot be undone.
 func (l *lapse) add(c cause) {
 	if len(l.causes) == maxCauses {
-		l.causes, c.edits = l.causes[:maxCauses-1], edits{}
+		l.causes, c.edits, c.taken = l.causes[:maxCauses-1], edits{}, c.taken|l.causes[maxCauses-1].taken
 	}
 	l.causes = append(l.causes, c)
+}
+
+// causesOf returns when some parts were lost, and the causes. It omits those whose loss was declared or has ended.
+func (l *lapse) causesOf(lost parts) (began time.Time, causes []cause) {
+	causes = slices.DeleteFunc(slices.Clone(l.causes), func(c cause) bool { return c.taken&lost == 0 })
+	if len(causes) == 0 {
+		return l.since, nil
+	}
+	return causes[0].at, causes
 }
 
 func (w *Watcher) lapseOf(sub subject) *lapse {
@@ -130,7 +139,11 @@ func (w *Watcher) follow(c change) {
 		if c.declared && r.Parts&taken != 0 {
 			w.accept(sub, r.Parts&^taken)
 		} else if l := w.lapseOf(sub); r.Parts&taken != 0 {
+			c.taken, w.lastCause = taken, c.at
 			l.add(c.cause)
+			if l.since.IsZero() && len(running[sub]) > 0 {
+				l.since = c.at
+			}
 		}
 	}
 }

@@ -201,30 +201,6 @@ func TestUndoRestoresTheLossAndNothingElse(t *testing.T) {
 	}
 }
 
-// The difference that a command has caused must not shorten the wait for a later loss, or the alert is sent with only some
-// of its services.
-func TestCommandDoesNotHastenAnAlert(t *testing.T) {
-	r := newRig(t, inKubernetes)
-	r.run("shop/db shop/web")
-	r.object("shop/db", "podSelector: {matchLabels: {app: db}}, policyTypes: [Ingress]")
-	r.object("shop/web", "podSelector: {matchLabels: {app: web}}, policyTypes: [Ingress]")
-	r.object("shop/web-egress", "podSelector: {matchLabels: {app: web}}, policyTypes: [Egress]")
-	r.label("shop", enforce)
-	r.expect()
-
-	r.command("shop/web-egress", "")
-	r.pass(5 * time.Second)
-	r.object("shop/web", "")
-	r.object("shop/db", "")
-	for range 6 {
-		r.pass(5 * time.Second)
-		if len(r.alerts) > 0 && !strings.Contains(r.alerts[0].Reason, "shop/db, shop/web lost") {
-			t.Fatalf("got %q, want both services from the start", r.alerts[0].Reason)
-		}
-	}
-	r.expect("shop/db, shop/web lost the isolation of ingress")
-}
-
 // A command has removed some protection, and the next one has restored it. Another tool then removes it again.
 func TestRevertedCommandIsNoCause(t *testing.T) {
 	const closed = "podSelector: {}, policyTypes: [Ingress]"
@@ -277,5 +253,76 @@ func TestRevertedCommandIsNoCause(t *testing.T) {
 			r.label("shop", nil)
 			r.expect("shop/db lost mode enforce (now learn) and the isolation of ingress", "restore it: "+tt.want)
 		})
+	}
+}
+
+// An alert is first sent with all services and the whole advice, because a user may follow it at once.
+func TestAlertWaitsForTheLastEdit(t *testing.T) {
+	policyOf := func(app, direction string) string {
+		return "podSelector: {matchLabels: {app: " + app + "}}, policyTypes: [" + direction + "]"
+	}
+	loseBoth := func(r *rig) {
+		r.object("shop/web", "")
+		r.object("shop/db", "")
+	}
+	for _, tt := range []struct {
+		name   string
+		happen func(*rig)
+		want   string
+	}{
+		{"a check runs between two deletions", func(r *rig) {
+			r.object("shop/db", "")
+			r.pass(5 * time.Second)
+			r.object("shop/web", "")
+		}, "bulkhead undo 3 && bulkhead undo 2;"},
+		{"a command precedes the loss", func(r *rig) {
+			r.command("shop/web-egress", "")
+			r.pass(5 * time.Second)
+			loseBoth(r)
+		}, "bulkhead undo 3;"},
+		{"a command precedes it by the time that separates alerts", func(r *rig) {
+			r.command("shop/web-egress", "")
+			r.pass(10 * time.Second)
+			loseBoth(r)
+		}, "bulkhead undo 3;"},
+		{"a command follows the loss", func(r *rig) {
+			loseBoth(r)
+			r.pass(10 * time.Second)
+			r.command("shop/web-egress", "")
+		}, "bulkhead undo 2;"},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			r := newRig(t, inKubernetes)
+			r.run("shop/db shop/web")
+			r.object("shop/db", policyOf("db", "Ingress"))
+			r.object("shop/web", policyOf("web", "Ingress"))
+			r.object("shop/web-egress", policyOf("web", "Egress"))
+			r.label("shop", enforce)
+			r.expect()
+
+			tt.happen(r)
+			for end := r.now.Add(time.Minute); len(r.alerts) == 0 && r.now.Before(end); {
+				r.pass(5 * time.Second)
+			}
+			first := slices.Clone(r.alerts)
+			last := r.expect("shop/db, shop/web lost the isolation of ingress", "restore it: "+tt.want)
+			if len(first) != 1 || first[0].Reason != last.Reason || first[0].Advice != last.Advice {
+				t.Errorf("got %+v first, want %q with %q", first, last.Reason, last.Advice)
+			}
+		})
+	}
+}
+
+func TestFurtherEditsDelayAnAlertByLessThanAMinute(t *testing.T) {
+	r := newCluster(t)
+	r.label("shop", nil)
+	for range 5 {
+		r.label("ops", nil)
+		r.pass(5 * time.Second)
+		r.label("ops", enforce)
+		r.pass(5 * time.Second)
+	}
+	if len(r.alerts) != 1 || !strings.HasPrefix(r.alerts[0].Reason, "shop/db, shop/web lost") {
+		t.Errorf("got %+v after 50 seconds, want the loss in shop", r.alerts)
 	}
 }

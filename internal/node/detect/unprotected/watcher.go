@@ -61,6 +61,8 @@ type Watcher struct {
 	sent    map[string]string // the essence of each open alert that this daemon has sent, by episode
 	reads   reads
 
+	lastCause time.Time // of any lapse
+
 	warnings int // the number of those in status
 }
 
@@ -95,7 +97,8 @@ type change struct {
 type cause struct {
 	at    time.Time
 	who   string
-	edits // empty outside the Kubernetes API
+	taken parts // from the subject of a lapse
+	edits       // empty outside the Kubernetes API
 }
 
 // New creates the Watcher. Call Connect before using it.
