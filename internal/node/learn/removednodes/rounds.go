@@ -30,8 +30,9 @@ type rounds struct {
 	members map[string]bool
 
 	summary  summary
-	revision uint64   // of the history in summary
-	replicas []string // that have summary
+	revision uint64      // of the history in summary
+	replicas []string    // to which summary was sent
+	failed   atomic.Bool // a replica may lack summary; an exchange can set it after its round
 
 	pulls     backoff
 	greetings map[string]backoff // of the members that have not answered
@@ -39,9 +40,9 @@ type rounds struct {
 	exchanges sync.WaitGroup // each ends by its deadline
 }
 
-// exchange calls do, and reports whether it has returned in time. A node that has just lost its network hangs until
+// exchange calls do, and waits for it for a limited time. A node that has just lost its network hangs until
 // [fanout.Deadline], and by then this node may have ended without having sent its summary to the others.
-func (r *rounds) exchange(wait time.Duration, do func()) (returned bool) {
+func (r *rounds) exchange(wait time.Duration, do func()) {
 	done := make(chan struct{})
 	r.exchanges.Go(func() {
 		defer close(done)
@@ -49,9 +50,7 @@ func (r *rounds) exchange(wait time.Duration, do func()) (returned bool) {
 	})
 	select {
 	case <-done:
-		return true
 	case <-time.After(wait):
-		return false
 	}
 }
 
@@ -93,7 +92,7 @@ func (l *Tracker) isEnabled() bool {
 func (l *Tracker) stop(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), lastSend)
 	members := l.members()
-	if len(l.rounds.replicas) == 0 { // it may have joined after the last round
+	if len(l.rounds.replicas) == 0 || l.rounds.failed.Load() { // it may have joined after the last round
 		l.rounds.greetings = nil
 		l.greet(ctx, members, stepWait)
 	}
@@ -155,7 +154,7 @@ func (l *Tracker) sendSummary(ctx context.Context, members map[string]bool, last
 	l.mu.Unlock()
 
 	replicas := replicasOf(l.env.Config.Node, answering)
-	current := progress.Revision == r.revision && now.Sub(r.summary.Until).Abs() < sendEvery
+	current := progress.Revision == r.revision && now.Sub(r.summary.Until).Abs() < sendEvery && !r.failed.Load()
 	if len(replicas) == 0 || current && !last && slices.Equal(replicas, r.replicas) {
 		return
 	}
@@ -165,16 +164,13 @@ func (l *Tracker) sendSummary(ctx context.Context, members map[string]bool, last
 		return
 	}
 
-	var failed atomic.Bool
-	returned := r.exchange(wait, func() {
+	r.summary, r.revision, r.replicas = next, progress.Revision, replicas
+	r.failed.Store(false)
+	r.exchange(wait, func() {
 		fanout.Each(ctx, replicas, func(ctx context.Context, node string) {
 			if l.send(ctx, node, message{progress.Born, next, last}) != nil {
-				failed.Store(true)
+				r.failed.Store(true)
 			}
 		})
 	})
-	r.summary, r.revision, r.replicas = next, progress.Revision, replicas
-	if !returned || failed.Load() {
-		r.replicas = nil
-	}
 }

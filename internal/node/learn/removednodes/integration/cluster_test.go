@@ -96,6 +96,23 @@ func (t besideHungNode) Ask(ctx context.Context, name, what string, body []byte)
 	return t.transport.Ask(ctx, name, what, body)
 }
 
+// slowTransport counts the messages of a node, and holds each until it receives the outcome.
+type slowTransport struct {
+	transport
+	sent    *atomic.Int32
+	outcome chan error
+}
+
+func (t slowTransport) Ask(ctx context.Context, name, what string, body []byte) ([]byte, error) {
+	if what == "life" {
+		t.sent.Add(1)
+		if err := <-t.outcome; err != nil {
+			return nil, err
+		}
+	}
+	return t.transport.Ask(ctx, name, what, body)
+}
+
 func (c *cluster) start(name, dir string) {
 	n := nodetest.Create(c.t, dir, func() time.Time { return c.now }, func(cfg *config.Config) {
 		cfg.Node, cfg.History.Store = name, c.store

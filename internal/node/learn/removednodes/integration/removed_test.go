@@ -3,6 +3,7 @@ package integration
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/netip"
 	"os"
@@ -158,6 +159,25 @@ func TestHungNodeDelaysNoOther(t *testing.T) {
 	delete(c.alive, "a")
 	c.at(10).reports("c", "shop/db", "0-10 enforced", "0-10 b removed")
 	c.reports("c", "shop/web", "0-10 enforced", "0-10 a removed")
+}
+
+func TestLateSummaryIsRepeatedOnlyIfItFails(t *testing.T) {
+	for outcome, want := range map[error]int32{nil: 1, errors.New("no answer"): 2} {
+		c := newCluster(t, "", "a", "b")
+		a, slow := c.alive["a"].RemovedNodes, slowTransport{transport{c, "a"}, new(atomic.Int32), make(chan error, 1)}
+		c.alive["a"].Hub.Connect(slow)
+		c.now = minute(1)
+
+		a.Round(t.Context(), time.Millisecond)
+		slow.outcome <- outcome
+		close(slow.outcome)
+		a.AwaitExchanges()
+		a.Round(t.Context(), time.Minute)
+		a.Round(t.Context(), time.Minute)
+		if got := slow.sent.Load(); got != want {
+			t.Errorf("after the outcome %v: got %d summaries, want %d", outcome, got, want)
+		}
+	}
 }
 
 func TestAdoptedPodOfNewNode(t *testing.T) {
