@@ -99,7 +99,7 @@ func (b *Cluster) exportModes(ctx context.Context, e *Export) ([]api.ModeLabel, 
 		switch m = withoutResponse(m); {
 		case !m.ByCommand: // the nodes do not store it
 		case m.Service == allServices && (m.Mode == policy.Learn.String() || scope != ""):
-			e.warnf("mode %s of all services is not exported; to remove it: kubectl bulkhead mode --all default", m.Mode)
+			e.warnf("mode %s of all services is not exported; to remove it, see: kubectl bulkhead mode --help", m.Mode)
 		case m.Service == allServices:
 			labels = append(labels, labelsOfAll(namespaces, m.Mode)...)
 			e.services = append(e.services, allServices)

@@ -47,7 +47,8 @@ with 3 if you decline. With --confirm-within, the change is rolled back unless i
 
 "--all learn" is the emergency switch. It overrides the modes of Namespace labels and the configuration, works
 without the Kubernetes API, and exits with 3 if a node did not apply it. On a node whose daemon does not answer,
-it removes all rules and lets containers start. --lift restores the modes from before.`,
+it removes all rules and lets containers start. --lift restores the modes from before.
+"--all default" removes all modes that the nodes store, including those of single services.`,
 		Args:              cli.ArgCount("at most two: SERVICE and a mode", 0, 1, 2),
 		ValidArgsFunction: a.completeMode,
 		RunE: func(cmd *cobra.Command, args []string) error {

@@ -17,7 +17,8 @@ func (a *app) clusterForget() *cobra.Command {
 		Long: `Permanently remove a node from the cluster. Its workloads lose their identity immediately, and all nodes
 reject its key. A machine that is reinstalled under the same name has a new key and can join.
 
-A running node cannot be removed; stop its bulkheadd first.`,
+A running node cannot be removed; stop its bulkheadd first. If only its daemon is down, repair that instead.
+In Kubernetes, a node that has pods stays missing until its Node object is deleted.`,
 		Args:              cli.ArgCount("one: NODE", 1),
 		ValidArgsFunction: a.OneOf(a.MemberNames),
 		RunE: func(cmd *cobra.Command, args []string) error {

@@ -5,6 +5,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 )
 
 // Presence is the relation of a node to the cluster.
@@ -70,7 +71,7 @@ func (r *Roster) Of(node string) Presence {
 	return inGossip
 }
 
-// EndOfWait states when a missing node stops holding back services. It suggests no command, because nothing shows whether
+// EndOfWait states when a missing node stops holding back services. It suggests no removal, because nothing shows whether
 // the machine is gone or only its daemon is down.
 func (r *Roster) EndOfWait(node string) string {
 	if r.view != nil {
@@ -78,7 +79,7 @@ func (r *Roster) EndOfWait(node string) string {
 			return "the wait ends once its daemon answers, or Kubernetes no longer has the node"
 		}
 	}
-	return "the wait ends once its daemon answers, or the node is removed from the cluster"
+	return "the wait ends once its daemon answers, or the node is removed from the cluster; see: " + command.ForgetNodeHelp().String()
 }
 
 // OfListed is like Of for a node that the inventory lists. Without an API server, only that shows that it still exists.
