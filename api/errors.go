@@ -7,6 +7,8 @@ import (
 	"net/http"
 	"os"
 	"syscall"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/text/advice"
 )
 
 // Error is the body of every response that is not 2xx.
@@ -16,6 +18,9 @@ type Error struct {
 	Message string `json:"message"`           // a sentence, with file:line:column if applicable
 	Details string `json:"details,omitempty"` // the cause
 	Patch   string `json:"patch,omitempty"`   // from `kubectl bulkhead`: the refused change as YAML, to commit to Git
+
+	// Advice has the commands that the message suggests. It is a pointer, so that errors stay comparable.
+	Advice *[]advice.Advice `json:"advice,omitempty"`
 }
 
 func (e *Error) Error() string {
@@ -41,10 +46,13 @@ const (
 	Stopping = "stopping" // the daemon is shutting down
 )
 
-// Errorf returns an Error with a code and a formatted message.
+// Errorf returns an Error with a code and a formatted message. Arguments that are advice also become its Advice.
 func Errorf(code, format string, args ...any) *Error {
 	e := &Error{Code: code, Message: fmt.Sprintf(format, args...)}
 	e.Status = e.HTTPStatus()
+	if list := advice.Among(args); list != nil {
+		e.Advice = &list
+	}
 	return e
 }
 

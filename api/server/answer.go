@@ -75,14 +75,14 @@ func (s *Server) fail(w http.ResponseWriter, r *http.Request, err error) {
 }
 
 // asError converts err to an *api.Error. If err is one, it is returned unchanged. If err wraps one, the result has that
-// error's code and the full message of err. Any other error gets the code api.Internal.
+// error's code and advice, and the full message of err. Any other error gets the code api.Internal.
 func asError(err error) *api.Error {
 	if e, ok := err.(*api.Error); ok { //nolint:errorlint // wrapped ones follow
 		return e
 	}
 	var e *api.Error
 	if errors.As(err, &e) {
-		return &api.Error{Code: e.Code, Message: err.Error()}
+		return &api.Error{Code: e.Code, Message: err.Error(), Advice: e.Advice}
 	}
 	return api.Errorf(api.Internal, "%v", err)
 }

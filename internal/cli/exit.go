@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -55,15 +54,7 @@ func Usage(cmd *cobra.Command, format string, args ...any) error {
 // Refused returns an error for a valid request that was declined. An argument that is an [advice.Advice] prints as its
 // command, and becomes part of the result of a [Env.Refusable] command.
 func Refused(format string, args ...any) error {
-	e := &codeError{code: ExitRefused}
-	shown := slices.Clone(args)
-	for i, arg := range args {
-		if a, isAdvice := arg.(advice.Advice); isAdvice {
-			e.advice, shown[i] = append(e.advice, a), a.Command
-		}
-	}
-	e.cause = fmt.Errorf(format, shown...)
-	return e
+	return &codeError{ExitRefused, fmt.Errorf(format, args...), advice.Among(args)}
 }
 
 // Exit prints err and returns the exit code of the process.

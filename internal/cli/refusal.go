@@ -48,6 +48,9 @@ func (env *Env) Refusable(cmd *cobra.Command) *cobra.Command {
 		for _, document := range held.documents {
 			printErr = cmp.Or(printErr, env.Print(document, nil))
 		}
+		if err != nil && err.Error() != "" { // its message and exit code matter more than a stdout that is full
+			return err
+		}
 		return cmp.Or(printErr, err)
 	}
 	return cmd
@@ -68,14 +71,30 @@ func (env *Env) refusalOf(err error) *Refusal {
 		return nil
 	}
 	r := &Refusal{Message: env.Suggest(err.Error())}
-	var coded *codeError
-	if errors.As(err, &coded) {
-		for _, a := range coded.advice {
-			a.Command = env.Suggest(a.Command)
-			r.Advice = append(r.Advice, a)
-		}
+	for _, a := range adviceOf(err) {
+		a.Command = env.Suggest(a.Command)
+		r.Advice = advice.Merge(r.Advice, a)
 	}
 	return r
+}
+
+// adviceOf returns the advice of an error, and of all errors that it wraps.
+func adviceOf(err error) (list []advice.Advice) {
+	switch e := err.(type) { //nolint:errorlint // it visits the wrapped errors itself
+	case *codeError:
+		return slices.Concat(e.advice, adviceOf(e.cause))
+	case *api.Error:
+		if e.Advice != nil {
+			return *e.Advice
+		}
+	case interface{ Unwrap() error }:
+		return adviceOf(e.Unwrap())
+	case interface{ Unwrap() []error }:
+		for _, inner := range e.Unwrap() {
+			list = append(list, adviceOf(inner)...)
+		}
+	}
+	return list
 }
 
 func (h *heldResult) keep(v any) error {

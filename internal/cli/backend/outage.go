@@ -10,7 +10,9 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/policytext"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/advice"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/kube"
 	"github.com/bulkhead-firewall/bulkhead/policy"
@@ -38,15 +40,16 @@ func (b *Cluster) withModeRemedy(ctx context.Context, p *plan, err error) error 
 	case refusal.Patch != "":
 		out.Message += "; to end an outage now, " + strings.Join(b.waysOut(ctx, label), "; or ")
 	case refusal.Code == api.Denied:
-		names, managed := b.enforcingPolicies(ctx, label)
+		names, services, managed := b.enforcingPolicies(ctx, label)
 		if len(managed) > 0 {
 			out.Message += fmt.Sprintf("; a live edit would be reverted for %s, so set %s=alert in your repository, or %s",
 				strings.Join(managed, ", "), policy.WorkloadModeAnnotation, allowBlocked(label.Namespace))
 		}
 		if len(names) > 0 {
-			out.Message += fmt.Sprintf("; to lower the mode that your own policies set for all pods that they select, "+
-				"run: kubectl -n %s annotate --overwrite --field-manager=%s %s %s=alert",
+			lower := fmt.Sprintf("kubectl -n %s annotate --overwrite --field-manager=%s %s %s=alert",
 				label.Namespace, lastingManager, strings.Join(names, " "), policy.WorkloadModeAnnotation)
+			out.Message += "; to lower the mode that your own policies set for all pods that they select, run: " + lower
+			out.Advice = &[]advice.Advice{{Command: lower, Purpose: advice.Open, Services: ordered.Union(services)}}
 		}
 	}
 	return &out
@@ -67,9 +70,9 @@ func allowBlocked(namespace string) string {
 	return "allow the blocked calls, which this lists with their commands: kubectl " + command.Alerts().In(namespace).String()
 }
 
-// enforcingPolicies returns kubectl's names of the policies that carry enforce for the subject of a label. Those whose mode
-// another tool would restore are in managed instead, with that tool.
-func (b *Cluster) enforcingPolicies(ctx context.Context, l api.ModeLabel) (names, managed []string) {
+// enforcingPolicies returns kubectl's names of the policies that carry enforce for the subject of a label, and the
+// services that they select. Those whose mode another tool would restore are in managed instead, with that tool.
+func (b *Cluster) enforcingPolicies(ctx context.Context, l api.ModeLabel) (names, services, managed []string) {
 	resources := map[string]string{policy.KindPolicy: "bhp", policy.KindNetworkPolicy: "netpol"}
 	policies, _ := b.daemon.Policies(ctx) // the caller reports the refusal either way
 	for _, p := range policies {
@@ -81,10 +84,10 @@ func (b *Cluster) enforcingPolicies(ctx context.Context, l api.ModeLabel) (names
 		if tool := b.managerOfMode(ctx, nameOf(p)); tool != "" {
 			managed = append(managed, name+" by "+tool)
 		} else {
-			names = append(names, name)
+			names, services = append(names, name), append(services, p.Selects...)
 		}
 	}
-	return names, managed
+	return names, services, managed
 }
 
 // managerOfMode returns the tool that would restore the mode of a policy, or "". Errors are left to that edit.

@@ -1,13 +1,16 @@
 package backend
 
 import (
+	"errors"
 	"net/http"
+	"reflect"
 	"slices"
 	"strings"
 	"testing"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/advice"
 )
 
 func modeOfShop(mode string) api.ApplyRequest {
@@ -128,8 +131,14 @@ func TestForbiddenModeNamesOwnPolicies(t *testing.T) {
 	})
 	const want = "kubectl -n shop annotate --overwrite --field-manager=bulkhead bhp/db bulkhead.dev/workload-mode=alert"
 	for _, r := range []api.ApplyRequest{modeOfShop("alert"), {Mode: "alert", Services: []string{"shop/db"}}} {
-		if _, err := c.client.Apply(t.Context(), r); !api.HasCode(err, api.Denied) || !strings.HasSuffix(err.Error(), want) {
-			t.Errorf("got %v, want a denial with %q", err, want)
+		_, err := c.client.Apply(t.Context(), r)
+		var refusal *api.Error
+		if !errors.As(err, &refusal) || refusal.Code != api.Denied || !strings.HasSuffix(err.Error(), want) {
+			t.Fatalf("got %v, want a denial with %q", err, want)
+		}
+		advised := &[]advice.Advice{{Command: want, Purpose: advice.Open, Services: []string{"shop/db"}}}
+		if !reflect.DeepEqual(refusal.Advice, advised) {
+			t.Errorf("got the advice %#v, want %#v", refusal.Advice, advised)
 		}
 	}
 }

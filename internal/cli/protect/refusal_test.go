@@ -14,10 +14,11 @@ func TestRefusalIsAResult(t *testing.T) {
 	for _, tt := range []struct {
 		before, line string
 		preview      bool
-		purpose      advice.Purpose // of its only advice
+		purpose      advice.Purpose // of its advice, concatenated
 	}{
 		{before: "mode --all learn", line: "protect -n shop", purpose: advice.Enforce},
 		{before: "mode shop/db learn", line: "mode shop/db enforce", preview: true},
+		{before: "mode shop/api learn --confirm-within 1h", line: "mode shop/db learn --confirm-within 1h", purpose: advice.Record + advice.Undo},
 		{before: "mode shop/api learn", line: "undo --out " + t.TempDir()},
 	} {
 		t.Run(strings.Fields(tt.line)[0], func(t *testing.T) {
@@ -29,7 +30,7 @@ func TestRefusalIsAResult(t *testing.T) {
 			env := cli.NewEnv(strings.NewReader(""), &out, io.Discard)
 			err := s.executeIn(env, strings.Fields(tt.line+" -o json"))
 			if code := env.Exit(t.Context(), err); code != cli.ExitRefused {
-				t.Fatalf("got the exit code %d and %v, want a refusal", code, err)
+				t.Fatalf("got the exit code %d and %v, want a refusal; stdout: %s", code, err, &out)
 			}
 			var result struct{ Refusal cli.Refusal }
 			s.check(json.Unmarshal([]byte(out.String()), &result))

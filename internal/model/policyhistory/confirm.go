@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/advice"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 )
 
 // confirmPoll is the interval at which a deadline is checked and a failed undo is retried. A single timer would not do,
@@ -100,9 +102,10 @@ func (c *Confirmation) Admit(r *api.ApplyRequest) error {
 }
 
 func pendingError(p *Pending) error {
-	return api.Errorf(api.Conflict, "generation %d of %s waits for confirmation until %s; "+
-		"keep it (bulkhead policy confirm) or undo it (bulkhead undo) first",
-		p.Generation, p.Who, p.Deadline.Local().Format("15:04:05"))
+	return api.Errorf(api.Conflict, "generation %d of %s waits for confirmation until %s; keep it (%s) or undo it (%s) first",
+		p.Generation, p.Who, p.Deadline.Local().Format("15:04:05"),
+		advice.Advice{Command: "bulkhead policy confirm", Purpose: advice.Record, Change: p.Generation},
+		advice.Advice{Command: command.Undo(p.Generation).String(), Purpose: advice.Undo, Change: p.Generation})
 }
 
 // Declined returns the pending change that the rollback or undo r reverts, or nil if no change is pending. It returns an

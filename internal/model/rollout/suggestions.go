@@ -18,8 +18,6 @@ type Suggestion struct {
 	Stored string // the command with stored names, for the fields of a report that scripts read; empty if none has it
 }
 
-func (s Suggestion) String() string { return s.Command }
-
 // unlisted returns a suggestion that is only advice.
 func (s Suggestion) unlisted() Suggestion { return Suggestion{Advice: s.Advice} }
 

@@ -24,6 +24,19 @@ type Advice struct {
 	MayBlock []Call `json:"mayBlock,omitempty"`
 }
 
+// String returns the command.
+func (a Advice) String() string { return a.Command }
+
+// Among returns the advice among the arguments of a formatted message.
+func Among(args []any) (list []Advice) {
+	for _, arg := range args {
+		if a, isAdvice := arg.(Advice); isAdvice {
+			list = append(list, a)
+		}
+	}
+	return list
+}
+
 // Inspecting returns the advice to run a command that only prints information.
 func Inspecting(command string) Advice { return Advice{Command: command, Purpose: Inspect} }
 
