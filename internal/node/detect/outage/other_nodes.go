@@ -112,9 +112,10 @@ func (m *Monitor) checkNodes() {
 }
 
 // isReported reports whether the current outage of a node has an alert, from another reporter or from before a restart.
+// The alerts of earlier releases record neither the beginning nor the end of their outage, so they do not count.
 func (m *Monitor) isReported(node string) bool {
 	return slices.ContainsFunc(m.hooks.Alerts(alert.DaemonDown), func(a alert.Alert) bool {
-		return a.Server.Service == nodePeer+node && a.Details.Ended.IsZero()
+		return a.Server.Service == nodePeer+node && !a.Details.Began.IsZero() && a.Details.Ended.IsZero() && !m.outdated[a.ID]
 	})
 }
 
@@ -125,13 +126,16 @@ const nodePeer = "node:"
 // its daemon has returned instead, the alert stays open and says so.
 func (m *Monitor) closeEnded() {
 	roster := sync.OnceValue(m.env.Hub.Roster)
+	before := m.outdated
+	m.outdated = map[string]bool{}
 	for _, a := range slices.Concat(m.hooks.Alerts(alert.DaemonDown), m.hooks.Alerts(alert.InvalidConfig)) {
 		node, isAboutNode := identity.NodeName(a.Server.Service)
 		if a.Kind == alert.InvalidConfig {
 			node, isAboutNode = a.Node, true
 		}
 		if isAboutNode && a.Kind == alert.DaemonDown && a.Details.Ended.IsZero() {
-			m.noteReturn(&a, node, roster())
+			isBack := m.noteReturn(&a, node, roster())
+			m.outdated[a.ID] = before[a.ID] || isBack || roster().Of(node) == fanout.NodeRemoved
 		}
 		// Without Kubernetes, a host cannot tell a removed node from one that it has never met.
 		canTell := m.env.Config.Kubernetes != nil || a.Node == m.env.Config.Node
@@ -145,19 +149,20 @@ func (m *Monitor) closeEnded() {
 	}
 }
 
-// noteReturn ends the alert about a node whose daemon is back. The reporter does so too, because the node that has raised the
-// alert may be gone.
-func (m *Monitor) noteReturn(a *alert.Alert, node string, roster *fanout.Roster) {
-	isBack := roster.Of(node) == fanout.NodePresent
+// noteReturn reports whether the daemon of a node is back, and then ends the alert about it. The reporter does so too, because
+// the node that has raised the alert may be gone.
+func (m *Monitor) noteReturn(a *alert.Alert, node string, roster *fanout.Roster) (isBack bool) {
+	isBack = roster.Of(node) == fanout.NodePresent
 	if m.env.Config.Cluster == nil {
 		isBack = podsByNode(m.env.Index.View())[node].hasReadyDaemon
 	}
 	if !isBack || a.Node != m.env.Config.Node && !m.isReporter() {
-		return
+		return isBack
 	}
 	reason := fmt.Sprintf("the outage has ended: the daemon of %s was missed at %s, and was back by %s",
 		node, cmp.Or(a.Details.Began, a.First).UTC().Format(time.RFC3339), m.env.Now().UTC().Format(time.RFC3339))
 	m.hooks.EndAlert(a.ID, reason, "find the cause in that daemon's log")
+	return true
 }
 
 // isReporter reports whether this node raises the alerts that concern the whole cluster.

@@ -43,6 +43,9 @@ type Monitor struct {
 	grace       grace
 	quarantines quarantines
 
+	// outdated is true for the ID of an alert without an end whose node has since returned or been removed. Only Run uses it.
+	outdated map[string]bool
+
 	mu     sync.Mutex
 	absent map[string]*absence // by node
 }

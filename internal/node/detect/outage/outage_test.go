@@ -85,21 +85,30 @@ func TestNodeWithoutDaemon(t *testing.T) {
 	}
 }
 
-// A frozen daemon that continues may run its checks before it restarts.
 func TestOutageOutlastsItsReporter(t *testing.T) {
+	past := time.Unix(1, 0)
 	for name, tt := range map[string]struct {
-		node  string
-		ended time.Time
-		want  int
+		node        string
+		details     alert.Details
+		alive, down string // at an earlier check
+		want        int
 	}{
-		"the same outage":   {"node:c", time.Time{}, 0},
-		"an earlier outage": {"node:c", time.Unix(1, 0), 1},
-		"another node":      {"node:d", time.Time{}, 1},
+		"the same outage":               {"node:c", alert.Details{Began: past}, "a", "c", 0},
+		"an acknowledged outage":        {"node:c", alert.Details{Began: past, Acked: past}, "a", "c", 0},
+		"an earlier outage":             {"node:c", alert.Details{Began: past, Ended: past}, "a", "c", 1},
+		"another node":                  {"node:d", alert.Details{Began: past}, "a", "c d", 1},
+		"an earlier release":            {"node:c", alert.Details{Acked: past}, "a", "c", 1},
+		"its reporter missed its end":   {"node:c", alert.Details{Began: past}, "a c", "", 1},
+		"a removed node with this name": {"node:c", alert.Details{Began: past, Acked: past}, "a", "", 1},
 	} {
 		r := newRig(t)
-		r.down = []string{"c"}
-		r.retained = []alert.Alert{{Kind: alert.DaemonDown, Server: alert.Party{Service: tt.node}, Details: &alert.Details{Ended: tt.ended}}}
+		r.retained = []alert.Alert{{ID: "1", Node: "a", Kind: alert.DaemonDown, Server: alert.Party{Service: tt.node}, Details: &tt.details}}
+		r.alive, r.down = strings.Fields(tt.alive), strings.Fields(tt.down)
+		r.CloseEnded()
+
+		r.alive, r.down = nil, []string{"a", "c"}
 		r.Check()
+		r.CloseEnded()
 		r.now = r.now.Add(time.Minute)
 		if r.Check(); len(r.alerts) != tt.want {
 			t.Errorf("%s: got %+v, want %d alerts", name, r.alerts, tt.want)
@@ -107,6 +116,7 @@ func TestOutageOutlastsItsReporter(t *testing.T) {
 	}
 }
 
+// A frozen daemon that continues may run its checks before it restarts.
 func TestOvertakenDaemonKeepsFailedStarts(t *testing.T) {
 	r := newRig(t)
 	r.Open()
