@@ -47,10 +47,15 @@ func (r *Run) allAnswers() proposal.Answers {
 }
 
 // questionsOf returns the generator's questions about a service, answered or not.
-func (r *Run) questionsOf(ctx context.Context, service string) ([]api.Question, error) {
+func (r *Run) questionsOf(ctx context.Context, service string) (questions []api.Question, _ error) {
 	namespace, _ := Split(service)
 	p, err := r.propose(ctx, proposalKey{namespace: namespace})
-	return slices.DeleteFunc(slices.Clone(p.Questions), func(q api.Question) bool { return q.Service != service }), err
+	for i := range p.Questions {
+		if p.Questions[i].Service == service {
+			questions = append(questions, p.Questions[i])
+		}
+	}
+	return questions, err
 }
 
 // generate returns the generated policy of a service, if it gets one, and its companions. It first uses the proposal for

@@ -39,29 +39,36 @@ func (f *Facts) RisksOfNobody(q api.Question) (risks []string) {
 	if q.Ports == "" || len(nodes) == 0 {
 		return risks
 	}
-	callers := []string{
-		"a node itself", "a pod on the host network", "a pod that calls through a proxying load balancer",
-		"a pod that has called only while its node's daemon was down",
-	}
+	callers := []string{"a node itself", "a pod on the host network", "a pod that calls through a proxying load balancer"}
 	if f.Team {
 		callers = append(callers, "a pod of another namespace")
 	}
-	callers = append(callers, f.unreportedClients(q)...)
-	last := len(callers) - 1
-	return append(risks, fmt.Sprintf("the answer nobody refuses the calls to %s that arrived from %s; besides outside clients, they can come from %s, or %s",
-		q.Ports, List(ordered.Union(nodes)), strings.Join(callers[:last], ", "), callers[last]))
+	unrecorded := "a pod that called while its node's daemon was down"
+	if q.Unreported {
+		unrecorded = f.podOfMissingNode()
+	}
+	return append(risks, fmt.Sprintf("the answer nobody can block the calls to %s that arrived from %s; besides outside clients, they can come from %s, or %s",
+		q.Ports, List(ordered.Union(nodes)), strings.Join(callers, ", "), unrecorded))
 }
 
-// unreportedClients describes the pods that may call the port of a question although no daemon has recorded that.
-func (f *Facts) unreportedClients(q api.Question) []string {
-	if !q.Unreported {
-		return nil
+// hiddenClients describes the pods for which a node may have forwarded a call to the port of a question.
+func (f *Facts) hiddenClients(q api.Question, node string) []string {
+	clients := f.Words.Names(q.Forwarded)
+	// An older daemon does not set Unreported. The pods of the forwarding node are the most likely clients.
+	isMissing := func(m api.MissingNode) bool { return m.Node == node && !m.Idle }
+	if q.Unreported || q.Ports != "" && slices.ContainsFunc(f.Graph.Missing, isMissing) {
+		clients = append(clients, f.podOfMissingNode())
 	}
+	return clients
+}
+
+// podOfMissingNode describes a pod whose calls no daemon records.
+func (f *Facts) podOfMissingNode() string {
 	text := "a pod on a node whose daemon does not answer"
 	if nodes := (api.Coverage{Missing: f.Graph.Missing}).Gaps(); len(nodes) > 0 { // a team does not know them
 		text += " (" + List(nodes) + ")"
 	}
-	return []string{text}
+	return text
 }
 
 // isNode reports whether the client of a call is the server's node or another one.

@@ -164,13 +164,13 @@ func (r *Run) decidedAgainst(ctx context.Context, e api.Edge) (denied bool, hidd
 	if isService := strings.Contains(e.Client, "/"); isService || !r.Opts.Selects(e.Server) {
 		return false, nil
 	}
-	_, isOtherNode := identity.NodeName(e.Client)
+	node, isOtherNode := identity.NodeName(e.Client)
 	questions, _ := r.questionsOf(ctx, e.Server) // on an error there are no questions, so the edge counts as broken
 	for _, q := range questions {
 		if !decidesClient(q, e) {
 			continue
 		}
-		if hidden := append(r.Facts.Words.Names(q.Forwarded), r.Facts.unreportedClients(q)...); isOtherNode && len(hidden) > 0 {
+		if hidden := r.Facts.hiddenClients(q, node); isOtherNode && len(hidden) > 0 {
 			return false, hidden
 		}
 		denied = denied || denies(q)

@@ -78,16 +78,28 @@ func (r *Run) NoteOpen(ctx context.Context) (open []string) {
 	return open
 }
 
-// openThroughNodes returns the services that admit a node to a port which that node forwards for any client.
+// openThroughNodes returns the enforced services that admit a node to a port which that node forwards for any client.
 func (r *Run) openThroughNodes(ctx context.Context) map[string]bool {
-	services := map[string]bool{}
-	for _, e := range r.Facts.Graph.Edges {
-		if _, isOtherNode := identity.NodeName(e.Client); isOtherNode && e.Verdict == api.VerdictAllow && r.Opts.Selects(e.Server) {
-			questions, _ := r.questionsOf(ctx, e.Server) // the run that needs them reports the error
-			if slices.ContainsFunc(questions, func(q api.Question) bool { return q.Ports != "" && decidesClient(q, e) }) {
-				services[e.Server] = true
-			}
+	admitted := map[string][]*api.Edge{} // by server
+	for i := range r.Facts.Graph.Edges {
+		e := &r.Facts.Graph.Edges[i]
+		if _, isOtherNode := identity.NodeName(e.Client); isOtherNode && e.Verdict == api.VerdictAllow {
+			admitted[e.Server] = append(admitted[e.Server], e)
 		}
+	}
+
+	services := map[string]bool{}
+	for _, s := range r.Report.Services {
+		if s.Stage != Enforced || len(admitted[s.Name]) == 0 {
+			continue
+		}
+		questions, err := r.questionsOf(ctx, s.Name)
+		if err != nil { // the run that needs them reports it, and each further attempt would survey all nodes
+			break
+		}
+		services[s.Name] = slices.ContainsFunc(questions, func(q api.Question) bool {
+			return q.Ports != "" && slices.ContainsFunc(admitted[s.Name], func(e *api.Edge) bool { return decidesClient(q, *e) })
+		})
 	}
 	return services
 }
