@@ -202,9 +202,9 @@ func TestNobodyKeepsPodsOfMissingNode(t *testing.T) {
 			// Without the Kubernetes API, a missing node makes every preview incomplete.
 			const protect = "bulkhead protect shop/admin --accept traffic,start,incomplete --yes"
 			const unreported = "a pod on a node whose daemon does not answer (n2)"
-			s.run(4, protect, "refuses the calls to TCP/80 that arrived from node:"+entry, "a pod on the host network", unreported)
+			s.run(4, protect, "can block the calls to TCP/80 that arrived from node:"+entry, "a pod on the host network", unreported)
 			s.run(4, protect+" --answer published:shop/admin:TCP/80=nobody")
-			s.run(4, protect, "forwarded it for "+unreported)
+			out := s.run(4, protect, "forwarded it for "+unreported)
 			if !s.reaches("shop/far-1", entry+":30081") {
 				t.Error("the pod's call is blocked")
 			}
@@ -213,7 +213,40 @@ func TestNobodyKeepsPodsOfMissingNode(t *testing.T) {
 			const other = "bulkhead protect shop/api --accept traffic,start,incomplete --yes --answer published:shop/api:TCP/80=nobody"
 			s.run(4, other)
 			s.run(0, other)
+
+			// The advised refusal ends the wait, although the node is still missing.
+			for _, m := range regexp.MustCompile(`or: +(bulkhead .*)`).FindAllStringSubmatch(out, -1) {
+				s.run(0, m[1])
+			}
+			s.run(0, protect)
+			if s.reaches("203.0.113.9", "n3:30081") {
+				t.Error("the port is still open after the decision")
+			}
 		})
+	}
+}
+
+func TestClosingNodePortBesideMissingNode(t *testing.T) {
+	roottest.Need(t)
+	const visitor = "203.0.113.9"
+	s := placed(t, "11112131", "learn", "")
+	if !s.reaches(visitor, "n3:30081") {
+		t.Fatal("the call fails without policies")
+	}
+	s.await(`bulkhead graph -o json | tr -d ' \n'`, `"client":"node:n3","server":"shop/admin"`)
+	if err := s.KillDaemon("n2"); err != nil {
+		t.Fatal(err)
+	}
+
+	const protect = "bulkhead protect shop/admin --accept traffic,start,incomplete --yes --answer published:shop/admin:TCP/80="
+	s.run(4, protect+"outside")
+	s.run(0, protect+"outside")
+	s.run(4, protect+"nobody", "whose daemon does not answer", "--accept breaks:shop/admin")
+	if out := s.run(0, protect+"nobody --accept breaks:shop/admin"); strings.Contains(out, "some ports of") {
+		t.Error("protect lists the port that it has closed as open")
+	}
+	if s.reaches(visitor, "n3:30081") {
+		t.Error("the port is still open")
 	}
 }
 

@@ -269,5 +269,8 @@ func (r *run) remeasure(ctx context.Context) error {
 		return nil
 	}
 	r.changed = false
+	if err := r.ReloadNodeCalls(ctx, r.client); err != nil {
+		return err
+	}
 	return r.Measure(ctx)
 }

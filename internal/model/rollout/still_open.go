@@ -78,6 +78,19 @@ func (r *Run) NoteOpen(ctx context.Context) (open []string) {
 	return open
 }
 
+// ReloadNodeCalls reads the graph again after a step, because [Run.NoteOpen] needs the current verdicts of the calls from
+// nodes. That queries all nodes, so it is skipped if the services of the run have no such calls.
+func (r *Run) ReloadNodeCalls(ctx context.Context, c Source) (err error) {
+	isFromNode := func(e api.Edge) bool {
+		_, isOtherNode := identity.NodeName(e.Client)
+		return isOtherNode && r.Opts.Selects(e.Server)
+	}
+	if slices.ContainsFunc(r.Facts.Graph.Edges, isFromNode) {
+		r.Facts.Graph, err = c.Graph(ctx)
+	}
+	return err
+}
+
 // openThroughNodes returns the enforced services that admit a node to a port which that node forwards for any client.
 func (r *Run) openThroughNodes(ctx context.Context) map[string]bool {
 	admitted := map[string][]*api.Edge{} // by server
