@@ -182,6 +182,32 @@ func TestAlertSaysThatItsNodeIsBack(t *testing.T) {
 	})
 }
 
+func TestOneAlertForEachOutage(t *testing.T) {
+	simulate(t, func(p *pool) {
+		expect := func(want int) {
+			t.Helper()
+			time.Sleep(3 * time.Minute)
+			if list := p.stable[1].Alerting.OfKind(alert.DaemonDown); len(list) != want {
+				t.Fatalf("got %+v, want %d alerts", list, want)
+			}
+		}
+		m := p.join(p.next())
+		p.fail(m)
+		expect(1)
+
+		reporter := slices.MinFunc(p.running, func(a, b *machine) int { return strings.Compare(a.name, b.name) })
+		p.powerOff(reporter)
+		p.start(reporter, reporter.addr)
+		expect(1)
+
+		// A new node gets the name, and its daemon never starts.
+		p.deleteNode(m)
+		expect(1)
+		p.putNode(m, "", "")
+		expect(2)
+	})
+}
+
 // A new machine can know the members before they admit it. They do not respond to its first requests then.
 func TestAlertOutlastsItsMachine(t *testing.T) {
 	simulate(t, func(p *pool) {
