@@ -25,7 +25,7 @@ type Restrictions struct {
 	Quarantine bool `json:"quarantine,omitempty"` // it is cut off, whatever its policies and its mode are
 
 	AnyClient  bool `json:"anyClient,omitempty"`  // a rule allows every pod on some port
-	AnyAddress bool `json:"anyAddress,omitempty"` // a rule allows every outside address on some port
+	AnyAddress bool `json:"anyAddress,omitempty"` // a rule allows every outside address on some port, or the nodes that forward it
 
 	// Gap is why it does not count as enforced. It is empty if its nodes have confirmed rules that isolate it in mode
 	// enforce, and its next workload would have such rules too.

@@ -177,6 +177,7 @@ func TestAllowedNodeLeavesNodePortOpen(t *testing.T) {
 	s.run(4, protect+" --answer published:shop/site:TCP/80=nobody")
 	s.run(0, s.printed(s.run(4, protect), "run:")+" --yes")
 	s.run(0, protect, "some ports of shop/site")
+	s.await(`bulkhead mode -o json | tr -d ' \n'`, `"anyAddress":true`)
 	if !s.reaches("203.0.113.9", "n1:30080") {
 		t.Error("the port is closed, although protect lists it as open")
 	}

@@ -1,8 +1,6 @@
 package rollout
 
 import (
-	"context"
-	"errors"
 	"strings"
 	"testing"
 
@@ -39,31 +37,5 @@ func TestMissingForwarderHidesClients(t *testing.T) {
 		if got := f.hiddenClients(nodePortQuestion(), "n3"); len(got) != want {
 			t.Errorf("%+v: got %q, want %d clients", missing, got, want)
 		}
-	}
-}
-
-// failingProposer counts the requests for proposals.
-type failingProposer struct {
-	Advisor
-	requests int
-}
-
-func (p *failingProposer) Propose(context.Context, api.ProposalRequest) (api.Proposal, error) {
-	p.requests++
-	return api.Proposal{}, errors.New("timeout")
-}
-
-func TestOpenPortsRepeatNoFailedSurvey(t *testing.T) {
-	advisor := &failingProposer{}
-	r := NewRun(Options{Selects: func(string) bool { return true }}, advisor)
-	r.Facts, r.Report = &Facts{}, &Report{}
-	for _, name := range []string{"shop/web", "shop/api"} {
-		r.Report.Services = append(r.Report.Services, &Service{Name: name, Stage: Enforced})
-		for _, node := range []string{"node:n1", "node:n2"} {
-			r.Facts.Graph.Edges = append(r.Facts.Graph.Edges, api.Edge{Client: node, Server: name, Verdict: api.VerdictAllow})
-		}
-	}
-	if r.openThroughNodes(t.Context()); advisor.requests != 1 {
-		t.Errorf("got %d requests, want 1", advisor.requests)
 	}
 }

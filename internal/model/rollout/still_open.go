@@ -1,11 +1,9 @@
 package rollout
 
 import (
-	"context"
 	"slices"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
-	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/exposure"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/advice"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
@@ -13,7 +11,7 @@ import (
 
 // NoteOpen names what the enforced policies of a run leave open, in a few words each. It adds notes with the commands
 // that restrict it, because no run takes an optional step by itself.
-func (r *Run) NoteOpen(ctx context.Context) (open []string) {
+func (r *Run) NoteOpen() (open []string) {
 	words := r.Facts.Words
 	add := func(part string, flag Action, format string, services []string) {
 		if len(services) == 0 {
@@ -39,13 +37,12 @@ func (r *Run) NoteOpen(ctx context.Context) (open []string) {
 	}
 
 	var anyClient, anyName []string
-	forwarded := r.openThroughNodes(ctx)
 	for _, s := range r.Report.Services {
 		x := r.exposures[s.Name]
 		if s.Stage != Enforced || x == nil {
 			continue
 		}
-		if x.Ingress.Isolated && (x.Restrictions != nil && x.Restrictions.OpenToAll() || forwarded[s.Name]) {
+		if x.Ingress.Isolated && x.Restrictions != nil && x.Restrictions.OpenToAll() {
 			anyClient = append(anyClient, s.Name)
 		}
 		if x.Lookups == nil {
@@ -76,45 +73,6 @@ func (r *Run) NoteOpen(ctx context.Context) (open []string) {
 		open = append(open, "services that you add later")
 	}
 	return open
-}
-
-// ReloadNodeCalls reads the graph again after a step, because [Run.NoteOpen] needs the current verdicts of the calls from
-// nodes. That queries all nodes, so it is skipped if the services of the run have no such calls.
-func (r *Run) ReloadNodeCalls(ctx context.Context, c Source) (err error) {
-	isFromNode := func(e api.Edge) bool {
-		_, isOtherNode := identity.NodeName(e.Client)
-		return isOtherNode && r.Opts.Selects(e.Server)
-	}
-	if slices.ContainsFunc(r.Facts.Graph.Edges, isFromNode) {
-		r.Facts.Graph, err = c.Graph(ctx)
-	}
-	return err
-}
-
-// openThroughNodes returns the enforced services that admit a node to a port which that node forwards for any client.
-func (r *Run) openThroughNodes(ctx context.Context) map[string]bool {
-	admitted := map[string][]*api.Edge{} // by server
-	for i := range r.Facts.Graph.Edges {
-		e := &r.Facts.Graph.Edges[i]
-		if _, isOtherNode := identity.NodeName(e.Client); isOtherNode && e.Verdict == api.VerdictAllow {
-			admitted[e.Server] = append(admitted[e.Server], e)
-		}
-	}
-
-	services := map[string]bool{}
-	for _, s := range r.Report.Services {
-		if s.Stage != Enforced || len(admitted[s.Name]) == 0 {
-			continue
-		}
-		questions, err := r.questionsOf(ctx, s.Name)
-		if err != nil { // the run that needs them reports it, and each further attempt would survey all nodes
-			break
-		}
-		services[s.Name] = slices.ContainsFunc(questions, func(q api.Question) bool {
-			return q.Ports != "" && slices.ContainsFunc(admitted[s.Name], func(e *api.Edge) bool { return decidesClient(q, *e) })
-		})
-	}
-	return services
 }
 
 // onHostNetwork names the services and containers of the run to which no policy applies.

@@ -99,6 +99,8 @@ type Table struct {
 	reports  map[string]Report
 	noDaemon map[string]string // see NodesWithoutDaemon
 	digest   Digest
+
+	forwarding map[string][]identity.KubeService // by namespace; see forwardedPorts
 }
 
 // NewTable combines the desired state with the reports of nodes, by name.

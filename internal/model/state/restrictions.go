@@ -1,14 +1,19 @@
 package state
 
 import (
+	"cmp"
+	"iter"
 	"maps"
 	"slices"
 	"strings"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/intstr"
+	"k8s.io/utils/ptr"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/published"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -22,15 +27,70 @@ func RestrictionsBy(set *policy.Set, w *identity.Workload) api.Restrictions {
 	}
 
 	// Another rule may still deny some of these clients, so this errs towards calling a workload open.
-	for _, p := range set.About(w, policy.Ingress) {
-		for i, rule := range p.Rules(policy.Ingress) {
-			if rule.Action == policy.ActionAllow && (rule.Expires.IsZero() || !set.Expired(p, policy.Ingress, i)) {
-				r.AnyClient = r.AnyClient || len(rule.Peers) == 0 || slices.ContainsFunc(rule.Peers, isEveryone)
-				r.AnyAddress = r.AnyAddress || slices.ContainsFunc(rule.Peers, isWorld)
+	for rule := range admittingRules(set, w) {
+		r.AnyClient = r.AnyClient || len(rule.Peers) == 0 || slices.ContainsFunc(rule.Peers, isEveryone)
+		r.AnyAddress = r.AnyAddress || slices.ContainsFunc(rule.Peers, isWorld)
+	}
+	return r
+}
+
+// admittingRules yields the active rules that allow calls to a workload.
+func admittingRules(set *policy.Set, w *identity.Workload) iter.Seq[policy.Rule] {
+	return func(yield func(policy.Rule) bool) {
+		for _, p := range set.About(w, policy.Ingress) {
+			for i, rule := range p.Rules(policy.Ingress) {
+				isActive := rule.Expires.IsZero() || !set.Expired(p, policy.Ingress, i)
+				if rule.Action == policy.ActionAllow && isActive && !yield(rule) {
+					return
+				}
 			}
 		}
 	}
-	return r
+}
+
+// admitsThroughNodes reports whether a rule admits nodes to a port to which they forward every outside client under their
+// own address.
+func (t *Table) admitsThroughNodes(w *identity.Workload) bool {
+	for rule := range admittingRules(t.State.Policies.Set, w) {
+		if !slices.ContainsFunc(rule.Peers, func(p policy.Peer) bool { return p.NodeSelector != nil }) {
+			continue
+		}
+		for _, port := range t.forwardedPorts(w) {
+			covers := func(p policy.Port) bool { return coversPort(p, w, port) }
+			if len(rule.Ports) == 0 || slices.ContainsFunc(rule.Ports, covers) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// forwardedPorts returns the published ports of a workload whose clients can arrive with the address of another node.
+func (t *Table) forwardedPorts(w *identity.Workload) []identity.ContainerPort {
+	if t.forwarding == nil {
+		t.forwarding = map[string][]identity.KubeService{}
+		for _, s := range t.State.View.Services {
+			if !s.LocalTraffic {
+				t.forwarding[s.Namespace] = append(t.forwarding[s.Namespace], s)
+			}
+		}
+	}
+	withoutHostPorts := *w // their clients keep their addresses
+	withoutHostPorts.HostPorts = nil
+	return published.Ports(&withoutHostPorts, t.forwarding[w.Namespace])
+}
+
+// coversPort reports whether the port of a rule includes a port of a workload.
+func coversPort(p policy.Port, w *identity.Workload, port identity.ContainerPort) bool {
+	switch {
+	case cmp.Or(p.Protocol, identity.TCP) != port.Protocol:
+		return false
+	case p.Port == nil:
+		return true
+	case p.Port.Type == intstr.String:
+		return w.PortNamed(p.Port.StrVal, port.Protocol) == port.Port
+	}
+	return p.Port.IntVal <= int32(port.Port) && int32(port.Port) <= ptr.Deref(p.EndPort, p.Port.IntVal)
 }
 
 func isEveryone(p policy.Peer) bool {
@@ -51,6 +111,7 @@ func (t *Table) restrictionsOf(w *identity.Workload, confirmed api.Protection) a
 	s := t.State
 	r := RestrictionsBy(s.Policies.Set, w)
 	r.Quarantine = s.QuarantineOf(w) != nil
+	r.AnyAddress = r.AnyAddress || t.admitsThroughNodes(w)
 
 	report, _ := t.ReportOf(w)
 	switch mode := s.Modes.ModeOf(identity.Peer{Kind: identity.Pod, Workload: w}); {

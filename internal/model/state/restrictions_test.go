@@ -12,6 +12,9 @@ import (
 
 func TestRestrictions(t *testing.T) {
 	const closed = "podSelector: {}, policyTypes: [Ingress]"
+	nodesTo := func(port string) string {
+		return closed + ", ingress: [{from: [{remoteNodes: {}}], ports: [{" + port + "}]}]"
+	}
 	for name, tt := range map[string]struct {
 		spec      string
 		unchained bool
@@ -22,6 +25,11 @@ func TestRestrictions(t *testing.T) {
 		"only egress":    {spec: "podSelector: {}, policyTypes: [Egress]", open: true},
 		"published":      {spec: closed + ", ingress: [{from: [{network: world}], ports: [{port: 443}]}]", open: true},
 		"every pod":      {spec: closed + ", ingress: [{from: [{namespaceSelector: {}}]}]", open: true},
+		"forwarded":      {spec: nodesTo("port: 8080"), open: true},
+		"in a range":     {spec: nodesTo("port: 8000, endPort: 8080"), open: true},
+		"other protocol": {spec: nodesTo("port: 8080, protocol: UDP")},
+		"local traffic":  {spec: nodesTo("port: 8443")},
+		"unpublished":    {spec: nodesTo("port: 9090")},
 		"only denies":    {spec: "podSelector: {}, egress: [{action: Deny, to: [{ipBlock: {cidr: 192.0.2.0/24}}]}]", gap: "no policy isolates", open: true},
 		"one replica":    {spec: "podSelector: {matchLabels: {pod: a}}", gap: "no policy isolates b", open: true},
 		"one revision":   {spec: "podSelector: {matchLabels: {pod-template-hash: abc}}", gap: "the next one"},
@@ -37,6 +45,11 @@ func TestRestrictions(t *testing.T) {
 		}
 
 		index, report := identity.NewIndex("here"), Report{Workloads: map[string]Rules{}, Unchained: tt.unchained}
+		front := func(name string, port uint16, local bool) identity.KubeService {
+			return identity.KubeService{Namespace: "shop", Name: name, Selector: identity.Labels{"pod-template-hash": "abc"}, LocalTraffic: local,
+				Ports: []identity.ServicePort{{Port: port, NodePort: 22000 + port}}}
+		}
+		index.SetServices([]identity.KubeService{front("forwarded", 8080, false), front("local", 8443, true)})
 		for i, pod := range []string{"a", "b"} {
 			index.Upsert(identity.Workload{ID: pod, Namespace: "shop", Name: pod, Node: "here", Service: cart, Source: identity.SourceKube,
 				Labels: identity.Labels{"pod": pod, "pod-template-hash": "abc"}, Addrs: []netip.Addr{netip.AddrFrom4([4]byte{10, 0, 0, byte(i + 1)})}})
