@@ -123,6 +123,7 @@ type ApplyResult struct {
 	Missing    []string `json:"missing,omitempty"` // promote with After: the evidence that is still missing
 
 	Kubernetes bool `json:"kubernetes,omitempty"` // `kubectl bulkhead` wrote API objects, so there is no generation
+	Emergency  bool `json:"emergency,omitempty"`  // a warning says that the emergency switch is on
 
 	Change uint64 `json:"change,omitempty"` // the number by which it can be undone; 0 if nothing changed
 	Undo   string `json:"undo,omitempty"`   // the command that reverts only this change

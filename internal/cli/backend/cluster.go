@@ -151,7 +151,9 @@ func (b *Cluster) apply(ctx context.Context, r api.ApplyRequest) (api.ApplyResul
 	if err != nil {
 		return api.ApplyResult{}, err
 	}
-	result.Warnings = slices.Concat(p.warnings, done.warnings, b.switchWarnings(ctx, p), b.claimEdited(ctx, edits))
+	aboutSwitch := b.switchWarnings(ctx, p)
+	result.Warnings = slices.Concat(p.warnings, done.warnings, aboutSwitch, b.claimEdited(ctx, edits))
+	result.Emergency = len(aboutSwitch) > 0
 	if b.graphs.Load() != nil && len(r.Edits) > 0 {
 		result.Warnings = append(result.Warnings, b.awaitConditions(ctx, changes)...)
 	}

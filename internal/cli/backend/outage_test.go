@@ -105,8 +105,8 @@ func TestModeUnderEmergencySwitchNamesIt(t *testing.T) {
 	c := newCluster(t, dbPolicy("db", "a", ""))
 	c.apply(api.ApplyRequest{Mode: "learn", Services: []string{"*"}})
 	for _, label := range []string{"new", "unchanged"} {
-		if got := c.apply(modeOfShop("enforce")).Warnings; !slices.Equal(got, []string{state.SwitchOverride}) {
-			t.Errorf("%s label: got the warnings %q, want %q", label, got, state.SwitchOverride)
+		if got := c.apply(modeOfShop("enforce")); !slices.Equal(got.Warnings, []string{state.SwitchOverride}) || !got.Emergency {
+			t.Errorf("%s label: got %+v, want an emergency with the warning %q", label, got, state.SwitchOverride)
 		}
 	}
 	got, err := c.client.SetMode(t.Context(), api.ServiceMode{Service: "shop/db", Mode: "alert"})

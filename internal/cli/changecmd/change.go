@@ -146,6 +146,9 @@ func (a *app) applied(r api.ApplyResult, review Review) Applied {
 	case !r.Kubernetes: // there, only this process can confirm it
 		out.Advice = []advice.Advice{{Command: a.Platform().Invoked("bulkhead policy confirm"), Purpose: advice.Record, Change: r.Pending.Generation}}
 	}
+	if r.Emergency {
+		out.Advice = append(out.Advice, a.liftAdvice())
+	}
 	return out
 }
 

@@ -46,8 +46,7 @@ func (a *app) emergencySwitch(cmd *cobra.Command) error {
 	}
 
 	mode := modeAfterSwitch(r, direct)
-	lift := advice.Advice{Command: a.Platform().Invoked(command.Lift().String()), Purpose: advice.Enforce}
-	err = cli.Render(a.Env, Switched{mode, answered, []advice.Advice{lift}}, PrintSwitched)
+	err = cli.Render(a.Env, Switched{mode, answered, []advice.Advice{a.liftAdvice()}}, PrintSwitched)
 	if err == nil {
 		err = a.checkSwitched(mode.Nodes, direct, answered)
 	}
@@ -191,4 +190,9 @@ func (a *app) addWaived(ctx context.Context, r *Applied) {
 		inspect := advice.Advice{Command: a.Platform().Invoked(command.Review("").String()), Purpose: advice.Inspect}
 		r.Advice = slices.Insert(r.Advice, 0, inspect)
 	}
+}
+
+// liftAdvice returns the advice to turn the emergency switch off.
+func (a *app) liftAdvice() advice.Advice {
+	return advice.Advice{Command: a.Platform().Invoked(command.Lift().String()), Purpose: advice.Enforce}
 }

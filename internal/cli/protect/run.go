@@ -21,6 +21,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/restart"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/proposal"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/advice"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 )
 
@@ -135,7 +136,7 @@ func (r *run) takeAll(ctx context.Context) error {
 		return err
 	}
 	r.NoteExposure(ctx)
-	r.open = r.NoteOpen(ctx)
+	r.open = r.NoteOpen()
 	if err := r.checkAnswers(ctx); err != nil {
 		return err
 	}
@@ -230,14 +231,14 @@ func (r *run) load(ctx context.Context, assess bool) (err error) {
 	if r.Facts.Emergency && assess {
 		return errEmergency
 	}
-	if r.Facts.Emergency { // a run that only edits policies takes its step
-		r.env.Warn("the emergency switch is on, so no policy is enforced until you run: bulkhead mode --lift")
-	}
 	if assess {
 		r.Facts.FindUnseen(restart.ReadFile)
 		r.assess()
 	} else {
 		r.begin(rollout.NewReport())
+	}
+	if r.Facts.Emergency { // a run that only edits policies takes its step
+		r.Report.Notef("the emergency switch is on, so no policy is enforced until you run: %s", r.Facts.Suggest(advice.Enforce, command.Lift()))
 	}
 	return nil
 }
@@ -269,8 +270,5 @@ func (r *run) remeasure(ctx context.Context) error {
 		return nil
 	}
 	r.changed = false
-	if err := r.ReloadNodeCalls(ctx, r.client); err != nil {
-		return err
-	}
 	return r.Measure(ctx)
 }

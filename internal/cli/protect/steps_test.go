@@ -167,8 +167,8 @@ func TestEmergencySwitchStopsTheRollout(t *testing.T) {
 	s.protect("", "--yes --close", "the emergency switch is on", "!Plan: ")
 
 	// These only edit policies.
-	s.protect("", "--yes --prune", "warning: the emergency switch is on", finished)
-	s.protect("", "--yes --trial 5m shop/api", "warning: the emergency switch is on", "Done.", finished)
+	s.protect("", "--yes --prune", "no policy is enforced until you run", "bulkhead mode --lift", finished)
+	s.protect("", "--yes --trial 5m shop/api", "no policy is enforced until you run", "bulkhead mode --lift", "Done.", finished)
 }
 
 func TestTrialCallsAreListedFirstAndInFull(t *testing.T) {

@@ -37,10 +37,14 @@ func (c *comparison) dependencyRisks() (out []string) {
 		if d.Server != (flow.End{}) {
 			atRisk = c.beginsToDeny(&flow.Edge{Key: d.Key})
 		}
-		if atRisk && d.Client == (flow.End{}) {
+		switch {
+		case !atRisk:
+		case d.Client == (flow.End{}):
 			out = append(out, fmt.Sprintf("no client was seen on %s %s, so calls to it would be blocked",
 				directory.WordsOf(c.View).End(d.Server.String()), flow.PortName(d.Protocol, d.Port)))
-		} else if atRisk {
+		case d.Server == (flow.End{}):
+			out = append(out, fmt.Sprintf("%s: no connection of this CronJob was seen; run it once before you enforce; see: bulkhead review", d.Client))
+		default:
 			out = append(out, d.String())
 		}
 	}

@@ -96,10 +96,9 @@ func (m *Monitor) checkNodes() {
 		a.Server = alert.Party{Service: nodePeer + n.Node}
 		// The episode gives it an ID of its own, so that it can be closed alone.
 		a.Details = &alert.Details{Episode: fmt.Sprintf("absence of %s since %s", n.Node, n.Since.UTC().Format(time.RFC3339)), Began: n.Since}
+		a.Advice = "repair that daemon; see: " + a.Suggest(command.Doctor(""), advice.Inspect)
 		if slices.ContainsFunc(missing, func(o api.MissingNode) bool { return o.Node == n.Node && o.Forgotten }) {
-			a.Advice = advice.ToReadmit + a.Suggest(command.ReadmitNode(n.Node), advice.Readmit)
-		} else {
-			a.Advice = "repair that daemon; see: " + a.Suggest(command.Doctor(""), advice.Inspect)
+			a.Advice += "; " + advice.ToReadmit + a.Suggest(command.ReadmitNode(n.Node), advice.Readmit)
 		}
 		where := ""
 		if m.env.Config.Kubernetes == nil {

@@ -41,6 +41,7 @@ func (st *State) planRequest(r api.ApplyRequest, o change.Options) (p *Plan, err
 	}
 	if len(p.Reverted) > 0 && p.Modes.Emergency() && !p.ModesBefore.Emergency() {
 		p.Result.Warnings = append(p.Result.Warnings, switchReturns)
+		p.Result.Emergency = true
 	}
 	p.Message = r.Message
 	p.requested = true

@@ -182,9 +182,9 @@ func TestForgottenNodeIsNamed(t *testing.T) {
 		forget(false)
 		p.expectReason(reason + "; " + endOfWait)
 		p.awaitAlert("the daemon of " + worker.name + " has not answered")
-		got := p.stable[0].Alerting.OfKind(alert.DaemonDown)[0].Details.Advice[0]
+		got := p.stable[0].Alerting.OfKind(alert.DaemonDown)[0].Details.Advice[1] // the first only inspects
 		if got.Purpose != advice.Readmit || got.Command != "bulkhead cluster forget "+worker.name+" --undo" {
-			t.Errorf("the alert first advises %+v, want the command that lets the node rejoin", got)
+			t.Errorf("the alert advises %+v, want the command that lets the node rejoin", got)
 		}
 		forget(true)
 		p.start(worker, worker.addr)
