@@ -1,6 +1,7 @@
 package story
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -24,9 +25,10 @@ const (
 	ofVerdict  = "verdict"
 	ofMode     = "mode"
 	ofPackets  = "packets"
+	ofMishap   = "mishap"
 )
 
-var otherSubjects = []string{ofExitCode, ofCommands, ofVerdict, ofMode, ofPackets}
+var otherSubjects = []string{ofExitCode, ofCommands, ofVerdict, ofMode, ofPackets, ofMishap}
 
 // A difference is one thing in which a step of this release differs from that of the previous one.
 type difference struct {
@@ -52,17 +54,7 @@ func (d difference) place() string {
 	return strings.TrimSpace(text + ": " + d.subject + " " + d.about)
 }
 
-// recursAs reports whether another play has the same difference. A word in which the previous release does not agree with
-// itself depends on timing, such as which of several concurrent calls an alert names. So does an element that each
-// release has once without the other.
-func (d difference) recursAs(again difference) bool {
-	want, _ := d.texts()
-	wantAgain, _ := again.texts()
-	isWord := !strings.ContainsAny(want, " \n") && !alertID.MatchString(want)
-	varies := isWord && withoutVaryingParts(want) != withoutVaryingParts(wantAgain) && d.got != nil
-	isReversed := d.want == nil && again.got == nil || d.got == nil && again.want == nil
-	return again.place() == d.place() && !varies && !isReversed
-}
+func (d difference) isAtPlaceOf(other difference) bool { return d.place() == other.place() }
 
 func (d difference) String() string {
 	text := fmt.Sprintf("%s: got %s, want %s", d.place(), excerpt(d.got), excerpt(d.want))
@@ -88,7 +80,12 @@ type comparison struct {
 	corrected map[*correction]int // the number of differences that each explains
 	steps     int                 // that were compared
 	diverged  bool                // a correction has ended it
-	skipsJSON bool                // since a correction that left other policies
+	lastJSON  int                 // the step of a correction that left other policies, or 0
+}
+
+// covers reports whether a comparison would have found a difference.
+func (c comparison) covers(d difference) bool {
+	return d.number <= c.steps && (!d.isOfJSON() || c.lastJSON == 0 || d.number <= c.lastJSON)
 }
 
 // compare compares the outcomes of a story, and allows for some corrections.
@@ -122,7 +119,7 @@ func (c *comparison) sortOut(found []difference, allowed []*correction) *correct
 	for _, d := range found {
 		cause := find(allowed, func(x *correction) bool { return x.explains != nil && x.explains(d) })
 		if cause == nil {
-			if !c.skipsJSON || !d.isOfJSON() {
+			if c.lastJSON == 0 || !d.isOfJSON() {
 				c.unlisted = append(c.unlisted, d)
 			}
 			continue
@@ -135,7 +132,7 @@ func (c *comparison) sortOut(found []difference, allowed []*correction) *correct
 		switch cause.leaves {
 		case sameState:
 		case otherPolicies:
-			c.skipsJSON = true
+			c.lastJSON = cmp.Or(c.lastJSON, d.number)
 			c.unlisted = filter(c.unlisted, func(earlier difference) bool { return isOfOtherCommand(earlier) || !earlier.isOfJSON() })
 		case otherVerdicts:
 			c.unlisted = filter(c.unlisted, isOfOtherCommand)

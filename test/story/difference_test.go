@@ -67,23 +67,3 @@ func TestCompare(t *testing.T) {
 		}
 	}
 }
-
-func TestOnlyAStableDifferenceRecurs(t *testing.T) {
-	at := func(want, got any) difference { return difference{number: 1, subject: ".server", want: want, got: got} }
-	for name, c := range map[string]struct {
-		first, again difference
-		want         bool
-	}{
-		"the same values":                {at("shop/db", "shop/web"), at("shop/db", "shop/web"), true},
-		"only this release varies":       {at("shop/db", "shop/web"), at("shop/db", "shop/api"), true},
-		"the previous release varies":    {at("shop/db", "shop/web"), at("shop/web", "shop/db"), false},
-		"a value that varies is missing": {at("shop/db", nil), at("shop/web", nil), true},
-		"an element is added twice":      {at(nil, object{}), at(nil, object{}), true},
-		"each release has it once":       {at(nil, object{}), at(object{}, nil), false},
-		"another step":                   {at(1, 2), difference{number: 2, subject: ".server", want: 1, got: 2}, false},
-	} {
-		if got := c.first.recursAs(c.again); got != c.want {
-			t.Errorf("%s: got %t, want %t", name, got, c.want)
-		}
-	}
-}

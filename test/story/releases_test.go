@@ -22,7 +22,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/testkit/testseed"
 )
 
-var playsPerDifference = flag.Int("plays", 3, "plays in which a difference has to occur, so that none is due to timing")
+var playsPerDifference = flag.Int("plays", 3, "plays of this release in which a difference has to occur, so that none is due to timing")
 
 // maxAttempts limits the search for the steps that the previous release can take.
 const maxAttempts = 5
@@ -182,7 +182,7 @@ func (r *twoReleases) playPrevious(t *testing.T, s story, steps source, folder f
 	}
 }
 
-// require fails for each unlisted difference that occurs in every play.
+// require fails for each unlisted difference that timing does not explain.
 func (r *twoReleases) require(t *testing.T, want *recording, with programs, folder fstest.MapFS) {
 	got, c := r.playCurrent(want, with, folder)
 	r.count("plays", 1)
@@ -192,18 +192,10 @@ func (r *twoReleases) require(t *testing.T, want *recording, with programs, fold
 		r.count(fmt.Sprintf("plays with a correction: %s: %.60s", x.commands, x.result), 1)
 	}
 
-	recurring := c.unlisted
-	for plays := 1; plays < *playsPerDifference && len(recurring) > 0; plays++ {
-		want = r.playPrevious(t, want.story, stepsOf(want.story), folder)
-		got, c = r.playCurrent(want, with, folder)
-		recurring = filter(recurring, func(d difference) bool {
-			recurs := slices.ContainsFunc(c.unlisted, d.recursAs)
-			if !recurs {
-				t.Logf("did not recur: %v", d)
-				r.count("differences that did not recur", 1)
-			}
-			return recurs
-		})
+	recurring := r.persisting(c.unlisted, want, got, with, folder)
+	if timed := filter(c.unlisted, func(d difference) bool { return !slices.ContainsFunc(recurring, d.isAtPlaceOf) }); len(timed) > 0 {
+		t.Logf("%d differences are due to timing, beginning with %v", len(timed), timed[0])
+		r.count("differences that are due to timing", len(timed))
 	}
 
 	if verbose {
@@ -216,12 +208,33 @@ func (r *twoReleases) require(t *testing.T, want *recording, with programs, fold
 	}
 }
 
+// persisting plays a story again until timing explains the differences of its first plays, and returns the others. The previous
+// release plays more often: that can only show further results of its own, whereas each play of this release is a chance for
+// an intermittent error to pass.
+func (r *twoReleases) persisting(list []difference, want, got *recording, with programs, folder fstest.MapFS) []difference {
+	all := plays{previous: [][]outcome{want.outcomes}, current: [][]outcome{got.outcomes}, allowed: r.allowed}
+	for len(list) > 0 && len(all.previous) < 2**playsPerDifference-1 {
+		again := record(want.story, stepsOf(want.story), programsIn(r.previous), folder)
+		all.previous = append(all.previous, again.outcomes)
+		list = all.persisting(list)
+
+		if len(list) > 0 && len(all.current) < *playsPerDifference {
+			if again.mishap != nil {
+				again = want
+			}
+			all.current = append(all.current, record(again.story, again.repeat, with, folder).outcomes)
+			list = all.persisting(list)
+		}
+	}
+	return list
+}
+
 // playCurrent repeats a recording with other programs, and compares the two.
 func (r *twoReleases) playCurrent(want *recording, with programs, folder fstest.MapFS) (*recording, comparison) {
 	got := record(want.story, want.repeat, with, folder)
 	c := compare(want.outcomes, got.outcomes, r.allowed)
 	if next := len(got.outcomes); got.mishap != nil && !c.diverged {
-		d := difference{number: next + 1, step: want.outcomes[next].step, subject: "mishap", got: got.mishap.Error()}
+		d := difference{number: next + 1, step: want.outcomes[next].step, subject: ofMishap, got: got.mishap.Error()}
 		c.unlisted = append(c.unlisted, d)
 	}
 	return got, c
