@@ -123,6 +123,40 @@ func counterpartID(id string, own, others []listedAlert) string {
 	return best
 }
 
+// standInID is like [counterpartID]. If the other play has no counterpart, it returns the ID of another alert with the same calls.
+// Timing decides whether a denial counts as an outage or begins an episode, and a command for an unknown ID would leave the plays
+// with other policies. [difference.standIns] reports the substitution.
+func standInID(id string, own, others []listedAlert) string {
+	counterpart := counterpartID(id, own, others)
+	if len(withID(others, counterpart)) > 0 {
+		return counterpart
+	}
+	for _, a := range withID(own, id) {
+		for _, b := range others {
+			isSameClient := a.Client.Service == b.Client.Service && a.Kind == b.Kind
+			if isSameClient && (a.hasTimedID() || b.hasTimedID()) && slices.ContainsFunc(a.Details.Edges, b.has) {
+				return b.ID
+			}
+		}
+	}
+	return id
+}
+
+func withID(alerts []listedAlert, id string) []listedAlert {
+	return filter(alerts, func(a listedAlert) bool { return a.ID == id })
+}
+
+// origin describes what an alert's ID is derived from.
+func (a listedAlert) origin() string {
+	switch {
+	case a.isOutage():
+		return "an outage"
+	case a.hasTimedID():
+		return "an episode"
+	}
+	return "a client"
+}
+
 // closestOf returns the alerts that are most like a, and their likeness.
 func (a listedAlert) closestOf(others []listedAlert) (closest []listedAlert, score int) {
 	for _, b := range others {

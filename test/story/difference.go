@@ -25,10 +25,11 @@ const (
 	ofVerdict  = "verdict"
 	ofMode     = "mode"
 	ofPackets  = "packets"
+	ofAlert    = "chosen alert"
 	ofMishap   = "mishap"
 )
 
-var otherSubjects = []string{ofExitCode, ofCommands, ofVerdict, ofMode, ofPackets, ofMishap}
+var otherSubjects = []string{ofExitCode, ofCommands, ofVerdict, ofMode, ofPackets, ofAlert, ofMishap}
 
 // A difference is one thing in which a step of this release differs from that of the previous one.
 type difference struct {
@@ -167,6 +168,9 @@ func differencesOf(number int, previous, current outcome) (out []difference) {
 		if d.previous.verb != d.current.verb {
 			break
 		}
+		if want, got := d.standIns(); want != got {
+			add(ofAlert, "", want, got)
+		}
 		if d.previous.code != d.current.code {
 			add(ofExitCode, "", d.previous.code, d.current.code)
 			continue
@@ -195,6 +199,21 @@ func differencesOf(number int, previous, current outcome) (out []difference) {
 		}
 	}
 	return out
+}
+
+// standIns returns the origins of both IDs if a repeated command has named an alert that is no counterpart; see [standInID].
+func (d difference) standIns() (want, got string) {
+	if !strings.HasPrefix(d.step, "follow ") && !choosesAlert(d.step) {
+		return "", ""
+	}
+	for i := range min(len(d.previous.args), len(d.current.args)) {
+		id, otherID := d.previous.args[i], d.current.args[i]
+		own, others := withID(d.previousAlerts, id), withID(d.currentAlerts, otherID)
+		if len(own) > 0 && len(others) > 0 && counterpartID(id, own, others) != otherID {
+			return own[0].origin(), others[0].origin()
+		}
+	}
+	return "", ""
 }
 
 // isTimedID reports whether a value is the ID of an alert that depends on timing. A team's copy of the alert lacks the

@@ -60,6 +60,37 @@ func TestOnlyTimedIDsMayDiffer(t *testing.T) {
 	})
 }
 
+func TestAStandInIsADifference(t *testing.T) {
+	decide := func(id, cause string, calls ...string) []outcome {
+		play := printing("allow "+id, "{}", alertOf(id, cause, "db-1", calls...))
+		play[0].step = "decide-alert allow"
+		return play
+	}
+	outage, denial := decide("outage", "change", "db"), decide("first1", "", "db")
+
+	checkPairs(t, []playPair{
+		{"an outage with another time", outage, decide("other1", "change", "db"), true},
+		{"an outage in quarantine", outage, decide("first1", "", "db quarantined"), true},
+		{"an outage without its cause", outage, denial, false},
+		{"a denial with a cause", denial, outage, false},
+	})
+
+	for _, c := range []struct {
+		name       string
+		own, other []outcome
+		want       string
+	}{
+		{"an outage without its cause", outage, denial, "first1"},
+		{"a denial with a cause", denial, outage, "outage"},
+		{"other calls", outage, decide("first1", "", "api"), "outage"},
+		{"an ID that is stable", denial, decide("other1", "", "db"), "first1"},
+	} {
+		if got := standInID(c.own[0].alerts[0].ID, c.own[0].alerts, c.other[0].alerts); got != c.want {
+			t.Errorf("%s: got the stand-in %s, want %s", c.name, got, c.want)
+		}
+	}
+}
+
 func TestAnotherFirstCallExcusesNoLostValue(t *testing.T) {
 	of := func(pod, key string, value any) []outcome {
 		a := withValue(alertOf("abc123", "", pod, "db", "api"), "severity", "high")

@@ -150,7 +150,7 @@ func (r *recording) followed(i int, other *recording, otherAlerts []listedAlert)
 		if n := slices.Index(own[:min(len(own), len(others))], word); n >= 0 {
 			words[k] = others[n]
 		} else {
-			words[k] = counterpartID(word, r.outcomes[i].alerts, otherAlerts)
+			words[k] = standInID(word, r.outcomes[i].alerts, otherAlerts)
 		}
 	}
 	return "bulkhead " + strings.Join(words, " ")
