@@ -84,6 +84,44 @@ func (d difference) losesResolverPod() bool {
 	return change["direction"] == "egress" && change["gains"] == nil && isService(peer) && strings.HasSuffix(lost, fmt.Sprint("/", resolverPodPort))
 }
 
+// A lookupList is a policy that protect has written to restrict lookups.
+type lookupList struct {
+	Metadata struct{ Name, Namespace string }
+	Spec     object
+}
+
+func (c *command) lookupLists() (lists []lookupList) {
+	for _, s := range c.Steps {
+		if s.Action == "lookups" {
+			lists = append(lists, decodeAs[[]lookupList](decodeYAML(s.Policies))...)
+		}
+	}
+	return filter(lists, func(l lookupList) bool { return l.Spec["lookups"] != nil })
+}
+
+func (l lookupList) isSeparate() bool {
+	onlyListsNames := len(l.Spec) == 3 && l.Spec["isolate"] == false // and has a selector
+	return strings.HasSuffix(l.Metadata.Name, "-lookups") && onlyListsNames
+}
+
+// restriction identifies the selected workloads and the listed names.
+func (l lookupList) restriction() string {
+	return string(toJSON([]any{l.Metadata.Namespace, l.Spec["podSelector"], l.Spec["lookups"]}))
+}
+
+// separatesLookups reports whether a name is that of a separate list instead of a policy with a merged one, and both releases
+// have written the same restrictions.
+func (d difference) separatesLookups() bool {
+	want, got := d.texts()
+	former, now := d.previous.lookupLists(), d.current.lookupLists()
+	restrictions := func(lists []lookupList) []string {
+		return slices.Sorted(slices.Values(namesOf(lists, lookupList.restriction)))
+	}
+	return slices.Equal(restrictions(former), restrictions(now)) &&
+		slices.ContainsFunc(former, func(l lookupList) bool { return l.Metadata.Name == want && !l.isSeparate() }) &&
+		slices.ContainsFunc(now, func(l lookupList) bool { return l.Metadata.Name == got && l.isSeparate() })
+}
+
 // A listedDenial is a call or a lookup that protect or review lists.
 type listedDenial struct {
 	Client, Server, Name, Protocol, State string

@@ -320,9 +320,7 @@ var correctionsOfV09 = []*correction{
 		result: "The list stays in the policy `SERVICE-lookups` in Kubernetes, and if the service's policy may come from a file. `--out --take-over` also takes that policy over.",
 		leaves: otherPolicies,
 		explains: func(d difference) bool {
-			want, got := d.texts()
-			isSeparate := strings.HasSuffix(got, "-lookups") && want != "" && !strings.HasSuffix(want, "-lookups") // a file may have any name
-			return d.in("protect") && d.subject == ".steps[].policies[].metadata.name" && isSeparate
+			return d.in("protect") && d.subject == ".steps[].policies[].metadata.name" && d.separatesLookups()
 		},
 	},
 	{

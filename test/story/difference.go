@@ -216,13 +216,18 @@ func (d difference) standIns() (want, got string) {
 	return "", ""
 }
 
-// isTimedID reports whether a value is the ID of an alert that depends on timing. A team's copy of the alert lacks the
-// details that tell.
+// isTimedID reports whether two values are the IDs of one alert in both plays, and depend on timing. A team's copy of the alert
+// lacks the details that show this.
 func (d difference) isTimedID(v changedValue) bool {
-	isTimed := func(id any, alerts []listedAlert) bool {
-		return slices.ContainsFunc(alerts, func(a listedAlert) bool { return a.ID == id && a.hasTimedID() })
+	want, _ := v.want.(string)
+	got, _ := v.got.(string)
+	timed := func(alerts []listedAlert, id string) []listedAlert {
+		return filter(alerts, func(a listedAlert) bool { return a.hasTimedID() && (a.ID == id || a.ownID() == id) })
 	}
-	return strings.HasSuffix(v.path, ".id") && isTimed(v.want, d.previousAlerts) && isTimed(v.got, d.currentAlerts)
+	hasCounterpart := func(a listedAlert) bool {
+		return slices.ContainsFunc(timed(d.currentAlerts, got), func(b listedAlert) bool { return a.Kind == b.Kind && a.likeness(b) > 0 })
+	}
+	return strings.HasSuffix(v.path, ".id") && slices.ContainsFunc(timed(d.previousAlerts, want), hasCounterpart)
 }
 
 func (o outcome) verbs() []string {

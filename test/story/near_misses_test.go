@@ -1,6 +1,7 @@
 package story
 
 import (
+	"encoding/json"
 	"strings"
 	"testing"
 	"time"
@@ -48,8 +49,16 @@ func TestOnlyTimedIDsMayDiffer(t *testing.T) {
 	ofTeam := func(id, cause string) []outcome {
 		return printing("alerts", string(toJSON([]object{of(id, "")})), of(id, cause))
 	}
+	withIDOf := func(other object) []outcome {
+		return printing("alerts", string(toJSON([]object{of("xyz789", "")})), other)
+	}
+	teamOutage := ofTeam("abc123", "change")
 
 	checkPairs(t, []playPair{
+		{"the ID of an outage of other calls", teamOutage, withIDOf(alertOf("xyz789", "change", "api-1", "api")), false},
+		{"the ID of another client's outage", teamOutage, withIDOf(withValue(of("xyz789", "change"), "client", object{"service": "ops/mon"})), false},
+		{"the ID of another kind", teamOutage, withIDOf(withValue(of("xyz789", "change"), "kind", "new-edge")), false},
+		{"the ID of an episode", teamOutage, withIDOf(withDetail(of("xyz789", ""), "episode", "db:TCP/80")), false},
 		{"a team's outage", ofTeam("abc123", "change"), ofTeam("xyz789", "change"), true},
 		{"a team's denial", ofTeam("abc123", ""), ofTeam("xyz789", ""), false},
 		{"an outage", listing(of("abc123", "change")), listing(of("xyz789", "change")), true},
@@ -231,6 +240,35 @@ func TestOnlyCallsUnderTheSwitchRaiseMoreAlerts(t *testing.T) {
 		after("the switch has been lifted since", 15, second(20), true),
 		after("a call before it", 5, nil, false),
 		after("a call after it", 25, second(20), false),
+	})
+}
+
+func TestOnlyTheSameListMayBeSeparate(t *testing.T) {
+	const (
+		head     = "apiVersion: bulkhead.dev/v1alpha1\nmetadata: {namespace: shop, name: "
+		list     = "podSelector: {matchLabels: {app: web}}, lookups: {names: [pay.example]}}"
+		merged   = head + "p123}\nspec: {policyTypes: [Egress], " + list
+		separate = head + "web-lookups}\nspec: {isolate: false, " + list
+	)
+	writing := func(action, policies string) []outcome {
+		stdout := toJSON(object{"steps": []object{{"action": action, "policies": policies}}})
+		play := printing("protect --lookups", string(stdout))
+		must(json.Unmarshal(stdout, play[0].commands[0].command))
+		return play
+	}
+	previous := writing("lookups", merged)
+	with := func(old, text string) []outcome { return writing("lookups", strings.Replace(separate, old, text, 1)) }
+
+	checkPairs(t, []playPair{
+		{"the same list", previous, writing("lookups", separate), true},
+		{"other names", previous, with("pay.example", "mail.example"), false},
+		{"other workloads", previous, with("app: web", "app: db"), false},
+		{"another namespace", previous, with("shop", "ops"), false},
+		{"a list that isolates", previous, with("isolate: false", "isolate: true"), false},
+		{"a list with rules", previous, with("isolate: false", "isolate: false, egress: [{}]"), false},
+		{"another step", writing("enforce", merged), writing("enforce", separate), false},
+		{"a renamed list", writing("lookups", separate), with("web-lookups", "www-lookups"), false},
+		{"a second list is lost", writing("lookups", merged+"\n---\n"+strings.ReplaceAll(separate, "web", "db")), writing("lookups", separate), false},
 	})
 }
 
