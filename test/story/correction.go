@@ -304,13 +304,6 @@ func (d difference) wasSwitchOn(at time.Time) bool {
 	})
 }
 
-// hasGossipCall reports whether an alert is about the gossip of a node.
-func hasGossipCall(alerts []listedAlert) bool {
-	return slices.ContainsFunc(alerts, func(a listedAlert) bool {
-		return strings.HasPrefix(a.Client.Service, "node") && fmt.Sprint(a.Port) == gossipPort
-	})
-}
-
 // raisesMode reports whether a service has a stricter mode than with the previous release.
 func (d difference) raisesMode() bool {
 	order := []string{"learn", "alert", "enforce"}

@@ -9,12 +9,14 @@ import (
 var correctionsOfV09 = []*correction{
 	{
 		since: "v0.9.0", commands: "`alerts`, `graph`",
-		result: "Daemons send no gossip to the address of a deleted node. A pod that gets this address no longer has calls and alerts on the gossip port.",
-		leaves: otherVerdicts, // a later step may decide those calls
-		explains: func(d difference) bool {
-			isOfOutput := d.isOfJSON() || d.in("alerts show") && d.exits(0, exitError)
-			return isOfOutput && hasGossipCall(d.previousAlerts) && !hasGossipCall(d.currentAlerts)
-		},
+		result:   "Daemons send no gossip to the address of a deleted node. A pod that gets this address no longer has calls and alerts on the gossip port.",
+		explains: difference.lacksGossip,
+	},
+	{
+		since: "v0.9.0", commands: "`protect`, `mode`, `allow ID`, `deny ID`",
+		result:   "They no longer wait for, learn or decide the gossip to a pod that has the address of a deleted node.",
+		leaves:   otherVerdicts,
+		explains: difference.decidesGossip,
 	},
 	{
 		since: "v0.9.0", commands: "`protect`",

@@ -40,6 +40,7 @@ type difference struct {
 	previous, current typedCommand
 
 	previousAlerts, currentAlerts []listedAlert // those of the outcomes
+	heirs                         []string      // the services that have got the address of a deleted node
 
 	subject   string // one of the constants, or the path of a JSON value, such as ".steps[].action"
 	about     string // the call or the service, for a subject of the matrix
@@ -93,9 +94,13 @@ func (c comparison) covers(d difference) bool {
 func compare(previous, current []outcome, allowed []*correction) comparison {
 	c := comparison{corrected: map[*correction]int{}}
 	var former []difference
+	var heirs []string
 	for i := range min(len(previous), len(current)) {
 		c.steps++
-		all := differencesOf(i+1, previous[i], current[i])
+		if service, ok := heirOf(previous[i].step); ok {
+			heirs = append(heirs, service)
+		}
+		all := differencesOf(i+1, previous[i], current[i], heirs)
 
 		// The matrix keeps a difference until something changes it. Only the first step is its cause.
 		found := filter(all, func(d difference) bool { return !slices.ContainsFunc(former, d.continues) })
@@ -156,8 +161,8 @@ func (d difference) continues(former difference) bool {
 }
 
 // differencesOf compares the outcomes of one step.
-func differencesOf(number int, previous, current outcome) (out []difference) {
-	d := difference{number: number, step: previous.step, previousAlerts: previous.alerts, currentAlerts: current.alerts}
+func differencesOf(number int, previous, current outcome, heirs []string) (out []difference) {
+	d := difference{number: number, step: previous.step, previousAlerts: previous.alerts, currentAlerts: current.alerts, heirs: heirs}
 	add := func(subject, about string, want, got any) {
 		d.subject, d.about, d.want, d.got = subject, about, want, got
 		out = append(out, d)
