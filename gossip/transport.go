@@ -1,6 +1,7 @@
 package gossip
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"net"
@@ -15,6 +16,9 @@ import (
 // The transport therefore discards that traffic. It decides by name, so a new member at the same address is not affected.
 
 var errFormerAddress = errors.New("the address no longer belongs to a member")
+
+// formerCheckEvery is how often a connection attempt checks its address. The kernel repeats its first packet after a second.
+const formerCheckEvery = 100 * time.Millisecond
 
 // transport is the transport of one memberlist.
 type transport struct {
@@ -55,12 +59,44 @@ func (t *transport) WriteToAddress(packet []byte, to memberlist.Address) (time.T
 	return t.WriteTo(packet, to.Addr)
 }
 
-// DialAddressTimeout opens a connection.
+// DialAddressTimeout opens a connection. It gives up once the address is a former one, because the kernel would repeat the
+// attempt until the timeout.
 func (t *transport) DialAddressTimeout(to memberlist.Address, timeout time.Duration) (net.Conn, error) {
 	if t.cluster.isFormer(to) {
 		return nil, fmt.Errorf("dial %s: %w", to.Addr, errFormerAddress)
 	}
-	return t.DialTimeout(to.Addr, timeout)
+	if _, isSocket := t.Transport.(*memberlist.NetTransport); !isSocket {
+		return t.DialTimeout(to.Addr, timeout)
+	}
+
+	dialer := net.Dialer{Timeout: timeout}
+	dial := func(ctx context.Context) (net.Conn, error) { return dialer.DialContext(ctx, "tcp", to.Addr) }
+	return dialUntil(dial, func() bool { return t.cluster.isFormer(to) })
+}
+
+// dialUntil runs dial, and cancels it when isFormer becomes true.
+func dialUntil(dial func(context.Context) (net.Conn, error), isFormer func() bool) (net.Conn, error) {
+	ctx, cancel := context.WithCancel(context.Background())
+	defer cancel()
+	go func() { // it ends with the attempt
+		tick := time.Tick(formerCheckEvery)
+		for {
+			select {
+			case <-ctx.Done():
+				return
+			case <-tick:
+				if isFormer() {
+					cancel()
+				}
+			}
+		}
+	}()
+
+	conn, err := dial(ctx)
+	if err != nil && ctx.Err() != nil {
+		return nil, fmt.Errorf("%w: %w", err, errFormerAddress)
+	}
+	return conn, err
 }
 
 // isFormer reports whether a member has given up an address, or is neither alive nor expected back. [Cluster.rejoin] and
