@@ -52,8 +52,7 @@ func (d difference) lacksGossip() bool {
 	}
 	if want, isNumber := d.want.(float64); isNumber {
 		got, _ := d.got.(float64) // 0 may be absent
-		counts := d.in("status") && (strings.HasSuffix(d.subject, ".edges") || strings.HasSuffix(d.subject, ".alerts"))
-		return counts && got < want && int(want-got) <= len(d.gossipOf(d.previousAlerts...))
+		return d.in("status") && strings.HasSuffix(d.subject, ".edges") && got < want && int(want-got) <= d.maxGossipEdges()
 	}
 
 	lost, isList := d.want.([]any) // the list is absent if it has lost all elements
@@ -64,6 +63,13 @@ func (d difference) lacksGossip() bool {
 		return !d.isGossip(decodeAs[listedEdge](v)) && !d.isGossipAlert(decodeAs[listedAlert](v))
 	}
 	return d.got == nil && len(lost) > 0 && !slices.ContainsFunc(lost, isOther) || d.in("alerts show") && d.namesGossipAlert()
+}
+
+// maxGossipEdges returns the number of edges that the gossip of the nodes in a status can add.
+func (d difference) maxGossipEdges() int {
+	const protocols = 2
+	nodes := decodeAs[struct{ Nodes []any }](decodeAll(d.previous.stdout)).Nodes
+	return protocols * len(nodes) * len(d.heirs)
 }
 
 var gossipPortInOutput = regexp.MustCompile(`(/|port"?: )` + gossipPort + `\b`)

@@ -32,26 +32,30 @@ func TestOnlyGossipMayBeMissing(t *testing.T) {
 		play[0].commands[0].code, play[0].commands[0].stderr = code, stderr
 		return play
 	}
+	status := func(key string, n int) []outcome {
+		return printing("status", string(toJSON(object{key: n, "nodes": []string{"n2"}})))
+	}
 	const unknown, waits = "alert abc123: not known", "node:n2 calls shop/web on UDP/7946"
 
 	checkPairs(t, []playPair{
 		pair("an alert", true, listing(alert), listing()),
 		pair("a call", true, denying(gossip, other), denying(other)),
 		pair("a whole list", true, denying(gossip), printing("undo", "{}")),
-		pair("a count", true, printing("status", `{"edges":7}`, alert), printing("status", `{"edges":6}`)),
+		pair("a count", true, status("edges", 7), status("edges", 6)),
 		pair("a shown alert", true, exiting("alerts show abc123", 0, "", alert), exiting("alerts show abc123", exitError, unknown)),
 		pair("a decided alert", true, exiting("allow abc123", 0, "", alert), exiting("allow abc123", exitError, unknown)),
 		pair("protect has waited", true, exiting("protect", exitNotYet, waits), exiting("protect", 0, "")),
 
 		{"no address was reused", listing(alert), listing(), false},
+		{"a lower count without a reused address", status("edges", 7), status("edges", 6), false},
 		pair("an alert with another call", false, listing(mixed), listing()),
 		pair("another call too", false, denying(gossip, other), denying()),
 		pair("another server", false, with("shop/web", "shop/db"), denying()),
 		pair("another client", false, with("node:n2", "nodejs/app"), denying()),
 		pair("another port", false, with("7946", "8080"), denying()),
 		pair("new gossip", false, denying(), denying(gossip)),
-		pair("a much lower count", false, printing("status", `{"edges":7}`, alert), printing("status", `{"edges":5}`)),
-		pair("another count", false, printing("status", `{"policies":7}`, alert), printing("status", `{"policies":6}`)),
+		pair("a much lower count", false, status("edges", 7), status("edges", 4)),
+		pair("another count", false, status("policies", 7), status("policies", 6)),
 		pair("another error", false, exiting("alerts show abc123", 0, "", alert), exiting("alerts show abc123", exitError, "no daemon")),
 		pair("another unknown alert", false, exiting("allow abc123", 0, "", mixed), exiting("allow abc123", exitError, unknown)),
 		pair("protect has waited for another call", false, exiting("protect", exitNotYet, "", alert), exiting("protect", 0, "")),
