@@ -72,14 +72,23 @@ func (d difference) maxGossipEdges() int {
 	return protocols * len(nodes) * len(d.heirs)
 }
 
-var gossipPortInOutput = regexp.MustCompile(`(/|port"?: )` + gossipPort + `\b`)
+var gossipPortInOutput = regexp.MustCompile(`(/|port"?: ?)` + gossipPort + `\b`)
+
+// citesGossip reports whether an output names the gossip port. The denials that protect only lists do not count.
+func (c *command) citesGossip() bool {
+	text := c.stdout
+	if result, isObject := decodeAll(text).(object); isObject {
+		delete(result, "denials")
+		text = string(toJSON(result))
+	}
+	return gossipPortInOutput.MatchString(text + c.stderr)
+}
 
 // decidesGossip reports whether only the previous release has based a plan or a change on gossip.
 func (d difference) decidesGossip() bool {
 	if len(d.heirs) == 0 || !d.in(writers...) {
 		return false
 	}
-	mentions := func(c typedCommand) bool { return gossipPortInOutput.MatchString(c.stdout + c.stderr) }
 	isOfResult := d.isOfJSON() && d.in("protect") || d.exits(exitNotYet, 0) || d.exits(exitRefused, 0) || d.exits(exitRefused, exitNotYet)
-	return d.namesGossipAlert() || isOfResult && mentions(d.previous) && !mentions(d.current)
+	return d.namesGossipAlert() || isOfResult && d.previous.citesGossip() && !d.current.citesGossip()
 }

@@ -44,6 +44,7 @@ func TestOnlyGossipMayBeMissing(t *testing.T) {
 		pair("a count", true, status("edges", 7), status("edges", 6)),
 		pair("a shown alert", true, exiting("alerts show abc123", 0, "", alert), exiting("alerts show abc123", exitError, unknown)),
 		pair("a decided alert", true, exiting("allow abc123", 0, "", alert), exiting("allow abc123", exitError, unknown)),
+		pair("protect has learned it", true, printing("protect", `{"steps":[{"calls":[{"port":7946}]}]}`), printing("protect", `{"steps":[]}`)),
 		pair("protect has waited", true, exiting("protect", exitNotYet, waits), exiting("protect", 0, "")),
 
 		{"no address was reused", listing(alert), listing(), false},
@@ -59,6 +60,7 @@ func TestOnlyGossipMayBeMissing(t *testing.T) {
 		pair("another error", false, exiting("alerts show abc123", 0, "", alert), exiting("alerts show abc123", exitError, "no daemon")),
 		pair("another unknown alert", false, exiting("allow abc123", 0, "", mixed), exiting("allow abc123", exitError, unknown)),
 		pair("protect has waited for another call", false, exiting("protect", exitNotYet, "", alert), exiting("protect", 0, "")),
+		pair("protect has only listed it", false, printing("protect", `{"done":true,"denials":[`+gossip+`]}`), printing("protect", `{"done":false}`)),
 		pair("protect fails", false, exiting("protect", exitNotYet, waits), exiting("protect", exitError, "")),
 		pair("a later difference", false, append(listing(alert), denying(other)...), append(listing(), denying()...)),
 	})
