@@ -1,6 +1,7 @@
 package story
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -24,9 +25,11 @@ const (
 	ofVerdict  = "verdict"
 	ofMode     = "mode"
 	ofPackets  = "packets"
+	ofAlert    = "chosen alert"
+	ofMishap   = "mishap"
 )
 
-var otherSubjects = []string{ofExitCode, ofCommands, ofVerdict, ofMode, ofPackets}
+var otherSubjects = []string{ofExitCode, ofCommands, ofVerdict, ofMode, ofPackets, ofAlert, ofMishap}
 
 // A difference is one thing in which a step of this release differs from that of the previous one.
 type difference struct {
@@ -37,6 +40,7 @@ type difference struct {
 	previous, current typedCommand
 
 	previousAlerts, currentAlerts []listedAlert // those of the outcomes
+	heirs                         []string      // the services that have got the address of a deleted node
 
 	subject   string // one of the constants, or the path of a JSON value, such as ".steps[].action"
 	about     string // the call or the service, for a subject of the matrix
@@ -52,17 +56,7 @@ func (d difference) place() string {
 	return strings.TrimSpace(text + ": " + d.subject + " " + d.about)
 }
 
-// recursAs reports whether another play has the same difference. A word in which the previous release does not agree with
-// itself depends on timing, such as which of several concurrent calls an alert names. So does an element that each
-// release has once without the other.
-func (d difference) recursAs(again difference) bool {
-	want, _ := d.texts()
-	wantAgain, _ := again.texts()
-	isWord := !strings.ContainsAny(want, " \n") && !alertID.MatchString(want)
-	varies := isWord && withoutVaryingParts(want) != withoutVaryingParts(wantAgain) && d.got != nil
-	isReversed := d.want == nil && again.got == nil || d.got == nil && again.want == nil
-	return again.place() == d.place() && !varies && !isReversed
-}
+func (d difference) isAtPlaceOf(other difference) bool { return d.place() == other.place() }
 
 func (d difference) String() string {
 	text := fmt.Sprintf("%s: got %s, want %s", d.place(), excerpt(d.got), excerpt(d.want))
@@ -88,16 +82,25 @@ type comparison struct {
 	corrected map[*correction]int // the number of differences that each explains
 	steps     int                 // that were compared
 	diverged  bool                // a correction has ended it
-	skipsJSON bool                // since a correction that left other policies
+	lastJSON  int                 // the step of a correction that left other policies, or 0
+}
+
+// covers reports whether a comparison would have found a difference.
+func (c comparison) covers(d difference) bool {
+	return d.number <= c.steps && (!d.isOfJSON() || c.lastJSON == 0 || d.number <= c.lastJSON)
 }
 
 // compare compares the outcomes of a story, and allows for some corrections.
 func compare(previous, current []outcome, allowed []*correction) comparison {
 	c := comparison{corrected: map[*correction]int{}}
 	var former []difference
+	var heirs []string
 	for i := range min(len(previous), len(current)) {
 		c.steps++
-		all := differencesOf(i+1, previous[i], current[i])
+		if service, ok := heirOf(previous[i].step); ok {
+			heirs = append(heirs, service)
+		}
+		all := differencesOf(i+1, previous[i], current[i], heirs)
 
 		// The matrix keeps a difference until something changes it. Only the first step is its cause.
 		found := filter(all, func(d difference) bool { return !slices.ContainsFunc(former, d.continues) })
@@ -122,7 +125,7 @@ func (c *comparison) sortOut(found []difference, allowed []*correction) *correct
 	for _, d := range found {
 		cause := find(allowed, func(x *correction) bool { return x.explains != nil && x.explains(d) })
 		if cause == nil {
-			if !c.skipsJSON || !d.isOfJSON() {
+			if c.lastJSON == 0 || !d.isOfJSON() {
 				c.unlisted = append(c.unlisted, d)
 			}
 			continue
@@ -135,7 +138,7 @@ func (c *comparison) sortOut(found []difference, allowed []*correction) *correct
 		switch cause.leaves {
 		case sameState:
 		case otherPolicies:
-			c.skipsJSON = true
+			c.lastJSON = cmp.Or(c.lastJSON, d.number)
 			c.unlisted = filter(c.unlisted, func(earlier difference) bool { return isOfOtherCommand(earlier) || !earlier.isOfJSON() })
 		case otherVerdicts:
 			c.unlisted = filter(c.unlisted, isOfOtherCommand)
@@ -158,8 +161,8 @@ func (d difference) continues(former difference) bool {
 }
 
 // differencesOf compares the outcomes of one step.
-func differencesOf(number int, previous, current outcome) (out []difference) {
-	d := difference{number: number, step: previous.step, previousAlerts: previous.alerts, currentAlerts: current.alerts}
+func differencesOf(number int, previous, current outcome, heirs []string) (out []difference) {
+	d := difference{number: number, step: previous.step, previousAlerts: previous.alerts, currentAlerts: current.alerts, heirs: heirs}
 	add := func(subject, about string, want, got any) {
 		d.subject, d.about, d.want, d.got = subject, about, want, got
 		out = append(out, d)
@@ -169,6 +172,9 @@ func differencesOf(number int, previous, current outcome) (out []difference) {
 		d.previous, d.current = previous.commands[i], current.commands[i]
 		if d.previous.verb != d.current.verb {
 			break
+		}
+		if want, got := d.standIns(); want != got {
+			add(ofAlert, "", want, got)
 		}
 		if d.previous.code != d.current.code {
 			add(ofExitCode, "", d.previous.code, d.current.code)
@@ -200,13 +206,33 @@ func differencesOf(number int, previous, current outcome) (out []difference) {
 	return out
 }
 
-// isTimedID reports whether a value is the ID of an alert that depends on timing. A team's copy of the alert lacks the
-// details that tell.
-func (d difference) isTimedID(v changedValue) bool {
-	isTimed := func(id any, alerts []listedAlert) bool {
-		return slices.ContainsFunc(alerts, func(a listedAlert) bool { return a.ID == id && a.hasTimedID() })
+// standIns returns the origins of both IDs if a repeated command has named an alert that is no counterpart; see [standInID].
+func (d difference) standIns() (want, got string) {
+	if !strings.HasPrefix(d.step, "follow ") && !choosesAlert(d.step) {
+		return "", ""
 	}
-	return strings.HasSuffix(v.path, ".id") && isTimed(v.want, d.previousAlerts) && isTimed(v.got, d.currentAlerts)
+	for i := range min(len(d.previous.args), len(d.current.args)) {
+		id, otherID := d.previous.args[i], d.current.args[i]
+		own, others := withID(d.previousAlerts, id), withID(d.currentAlerts, otherID)
+		if len(own) > 0 && len(others) > 0 && counterpartID(id, own, others) != otherID {
+			return own[0].origin(), others[0].origin()
+		}
+	}
+	return "", ""
+}
+
+// isTimedID reports whether two values are the IDs of one alert in both plays, and depend on timing. A team's copy of the alert
+// lacks the details that show this.
+func (d difference) isTimedID(v changedValue) bool {
+	want, _ := v.want.(string)
+	got, _ := v.got.(string)
+	timed := func(alerts []listedAlert, id string) []listedAlert {
+		return filter(alerts, func(a listedAlert) bool { return a.hasTimedID() && (a.ID == id || a.ownID() == id) })
+	}
+	hasCounterpart := func(a listedAlert) bool {
+		return slices.ContainsFunc(timed(d.currentAlerts, got), func(b listedAlert) bool { return a.Kind == b.Kind && a.likeness(b) > 0 })
+	}
+	return strings.HasSuffix(v.path, ".id") && slices.ContainsFunc(timed(d.previousAlerts, want), hasCounterpart)
 }
 
 func (o outcome) verbs() []string {

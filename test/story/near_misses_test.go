@@ -1,6 +1,7 @@
 package story
 
 import (
+	"encoding/json"
 	"strings"
 	"testing"
 	"time"
@@ -48,8 +49,16 @@ func TestOnlyTimedIDsMayDiffer(t *testing.T) {
 	ofTeam := func(id, cause string) []outcome {
 		return printing("alerts", string(toJSON([]object{of(id, "")})), of(id, cause))
 	}
+	withIDOf := func(other object) []outcome {
+		return printing("alerts", string(toJSON([]object{of("xyz789", "")})), other)
+	}
+	teamOutage := ofTeam("abc123", "change")
 
 	checkPairs(t, []playPair{
+		{"the ID of an outage of other calls", teamOutage, withIDOf(alertOf("xyz789", "change", "api-1", "api")), false},
+		{"the ID of another client's outage", teamOutage, withIDOf(withValue(of("xyz789", "change"), "client", object{"service": "ops/mon"})), false},
+		{"the ID of another kind", teamOutage, withIDOf(withValue(of("xyz789", "change"), "kind", "new-edge")), false},
+		{"the ID of an episode", teamOutage, withIDOf(withDetail(of("xyz789", ""), "episode", "db:TCP/80")), false},
 		{"a team's outage", ofTeam("abc123", "change"), ofTeam("xyz789", "change"), true},
 		{"a team's denial", ofTeam("abc123", ""), ofTeam("xyz789", ""), false},
 		{"an outage", listing(of("abc123", "change")), listing(of("xyz789", "change")), true},
@@ -58,6 +67,37 @@ func TestOnlyTimedIDsMayDiffer(t *testing.T) {
 		{"a denial", listing(of("abc123", "")), listing(of("xyz789", "")), false},
 		{"a denial in an incident", inIncident("abc123", ""), inIncident("xyz789", ""), false},
 	})
+}
+
+func TestAStandInIsADifference(t *testing.T) {
+	decide := func(id, cause string, calls ...string) []outcome {
+		play := printing("allow "+id, "{}", alertOf(id, cause, "db-1", calls...))
+		play[0].step = "decide-alert allow"
+		return play
+	}
+	outage, denial := decide("outage", "change", "db"), decide("first1", "", "db")
+
+	checkPairs(t, []playPair{
+		{"an outage with another time", outage, decide("other1", "change", "db"), true},
+		{"an outage in quarantine", outage, decide("first1", "", "db quarantined"), true},
+		{"an outage without its cause", outage, denial, false},
+		{"a denial with a cause", denial, outage, false},
+	})
+
+	for _, c := range []struct {
+		name       string
+		own, other []outcome
+		want       string
+	}{
+		{"an outage without its cause", outage, denial, "first1"},
+		{"a denial with a cause", denial, outage, "outage"},
+		{"other calls", outage, decide("first1", "", "api"), "outage"},
+		{"an ID that is stable", denial, decide("other1", "", "db"), "first1"},
+	} {
+		if got := standInID(c.own[0].alerts[0].ID, c.own[0].alerts, c.other[0].alerts); got != c.want {
+			t.Errorf("%s: got the stand-in %s, want %s", c.name, got, c.want)
+		}
+	}
 }
 
 func TestAnotherFirstCallExcusesNoLostValue(t *testing.T) {
@@ -200,6 +240,35 @@ func TestOnlyCallsUnderTheSwitchRaiseMoreAlerts(t *testing.T) {
 		after("the switch has been lifted since", 15, second(20), true),
 		after("a call before it", 5, nil, false),
 		after("a call after it", 25, second(20), false),
+	})
+}
+
+func TestOnlyTheSameListMayBeSeparate(t *testing.T) {
+	const (
+		head     = "apiVersion: bulkhead.dev/v1alpha1\nmetadata: {namespace: shop, name: "
+		list     = "podSelector: {matchLabels: {app: web}}, lookups: {names: [pay.example]}}"
+		merged   = head + "p123}\nspec: {policyTypes: [Egress], " + list
+		separate = head + "web-lookups}\nspec: {isolate: false, " + list
+	)
+	writing := func(action, policies string) []outcome {
+		stdout := toJSON(object{"steps": []object{{"action": action, "policies": policies}}})
+		play := printing("protect --lookups", string(stdout))
+		must(json.Unmarshal(stdout, play[0].commands[0].command))
+		return play
+	}
+	previous := writing("lookups", merged)
+	with := func(old, text string) []outcome { return writing("lookups", strings.Replace(separate, old, text, 1)) }
+
+	checkPairs(t, []playPair{
+		{"the same list", previous, writing("lookups", separate), true},
+		{"other names", previous, with("pay.example", "mail.example"), false},
+		{"other workloads", previous, with("app: web", "app: db"), false},
+		{"another namespace", previous, with("shop", "ops"), false},
+		{"a list that isolates", previous, with("isolate: false", "isolate: true"), false},
+		{"a list with rules", previous, with("isolate: false", "isolate: false, egress: [{}]"), false},
+		{"another step", writing("enforce", merged), writing("enforce", separate), false},
+		{"a renamed list", writing("lookups", separate), with("web-lookups", "www-lookups"), false},
+		{"a second list is lost", writing("lookups", merged+"\n---\n"+strings.ReplaceAll(separate, "web", "db")), writing("lookups", separate), false},
 	})
 }
 
