@@ -11,7 +11,6 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
-	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
 )
 
 const (
@@ -97,37 +96,42 @@ func NameOfMode(e api.ModeEdit) api.PolicyName {
 	return api.PolicyName{Namespace: e.Namespace, Name: e.Service}
 }
 
-// repetitions returns a function that reports whether an edit is the last one of its object, and replaces the value that the
-// last command has written at about that time.
+// repetitions returns a function that reports whether an edit is the last one of its object, replaces the value that the last
+// command has written at about that time, and follows that command. The changes may end before the command, as a page does, so
+// the edit must be later than its beginning, or the object must have more edits than commands.
 func repetitions[C journaled](changes []api.ObjectChange, commands []C) func(object api.PolicyName, before string, at time.Time) bool {
-	last := map[api.PolicyName]time.Time{}
+	edits := map[api.PolicyName][]time.Time{}
 	for _, c := range changes {
 		for _, e := range c.Policies {
-			last[e.PolicyName] = ordered.Later(last[e.PolicyName], c.Time)
+			edits[e.PolicyName] = append(edits[e.PolicyName], c.Time)
 		}
 		for _, e := range c.Modes {
-			last[NameOfMode(e)] = ordered.Later(last[NameOfMode(e)], c.Time)
+			edits[NameOfMode(e)] = append(edits[NameOfMode(e)], c.Time)
 		}
 	}
 
-	writers, values := map[api.PolicyName]*Entry{}, map[api.PolicyName]string{}
+	type write struct {
+		*Entry
+		value string
+	}
+	writes := map[api.PolicyName][]write{}
 	for _, command := range commands {
 		e := command.entry()
-		note := func(object api.PolicyName, value string) {
-			if known := writers[object]; known == nil || e.Time.After(known.Time) {
-				writers[object], values[object] = e, value
-			}
-		}
-		for _, p := range e.Policies {
-			note(p.PolicyName, p.After)
+		for _, p := range e.Writes() {
+			writes[p.PolicyName] = slices.Insert(writes[p.PolicyName], 0, write{e, p.After}) // MaxFunc prefers the first
 		}
 		for _, m := range e.Modes {
-			note(NameOfMode(m), m.Mode)
+			writes[NameOfMode(m)] = append(writes[NameOfMode(m)], write{e, m.Mode})
 		}
 	}
 	return func(object api.PolicyName, before string, at time.Time) bool {
-		e := writers[object]
-		return e != nil && last[object].Equal(at) && e.IsNear(at) && SameVersion(values[object], before)
+		last := slices.MaxFunc(writes[object], func(a, b write) int { return a.Compare(b.Entry) })
+		if !slices.MaxFunc(edits[object], time.Time.Compare).Equal(at) || !last.IsNear(at) || !SameVersion(last.value, before) {
+			return false
+		}
+		seen := slices.DeleteFunc(slices.Clone(edits[object]), func(t time.Time) bool { return at.Sub(t) >= maxSkew })
+		made := slices.DeleteFunc(slices.Clone(writes[object]), func(w write) bool { return !w.IsNear(at) })
+		return !at.Before(cmp.Or(last.Began, last.Time)) || len(seen) > len(made)
 	}
 }
 

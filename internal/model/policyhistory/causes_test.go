@@ -24,12 +24,14 @@ func TestCausesOfRepeatedEdits(t *testing.T) {
 		{name: "the user's clock is ahead", commands: []int64{3, 4}, edits: []int64{0, 1, 2}, byTool: []int64{2}},
 		{name: "the node has missed both commands", commands: []int64{0, 1}, edits: []int64{2}, byTool: []int64{2}},
 		{name: "a command repeats it, and the user's clock is behind", commands: []int64{0, 1, 2}, edits: []int64{3, 4, 5}},
+		{name: "the edits end shortly before the undo", commands: []int64{0, 10}, edits: []int64{0}},
+		{name: "the clock of the second user is ahead", commands: []int64{0, 30, 20}, edits: []int64{0, 10, 31}},
 		{name: "the edits end long before the undo", commands: []int64{0, 600}, edits: []int64{0}},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			var commands []*Entry
 			for i, at := range tt.commands {
-				commands = append(commands, &Entry{Time: time.Unix(at, 0), Modes: edit(i)})
+				commands = append(commands, &Entry{Number: uint64(i), Time: time.Unix(at, 0), Modes: edit(i)})
 			}
 			var changes []api.ObjectChange
 			for i, at := range tt.edits {

@@ -2,6 +2,7 @@ package policyhistory
 
 import (
 	"bytes"
+	"cmp"
 	"compress/gzip"
 	"encoding/json"
 	"fmt"
@@ -67,6 +68,11 @@ func (e *Entry) Writes() []api.PolicyText {
 		return e.Steps
 	}
 	return e.Policies
+}
+
+// Compare orders entries by when they were recorded. Within a journal, numbers increase even if the clocks of users differ.
+func (e *Entry) Compare(other *Entry) int {
+	return cmp.Or(cmp.Compare(e.Number, other.Number), e.Time.Compare(other.Time))
 }
 
 // IsValidIn reports whether the journal of a namespace may have an entry. A team can write anything into its journal,
