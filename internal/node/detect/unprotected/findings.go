@@ -7,6 +7,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
+	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -14,8 +15,9 @@ const (
 	// settleTime is how long a difference must last. It covers the writes of one commit, and the time until the plugin has
 	// recorded its command.
 	settleTime = 15 * time.Second
-	// maxSettleTime limits the wait for further causes, so that an alert is sent within a minute.
-	maxSettleTime = 40 * time.Second
+	// maxSettleTime limits the wait for further causes. An alert is due within a minute, which also includes the wait for
+	// the rest of a commit, the interval between checks, and reading journals.
+	maxSettleTime = 30 * time.Second
 	// lateEntry is how long journals are read for a difference, because the plugin may first wait for a slow node.
 	lateEntry = 2 * time.Minute
 )
@@ -99,7 +101,14 @@ func (w *Watcher) findings(ctx context.Context, s *state.State, running members)
 				w.accept(sub, r.Parts&^declared)
 				f.lost &^= declared
 			}
-			f.began, f.causes = w.lapseOf(sub).causesOf(f.lost)
+
+			// The time before the remaining causes does not count, because their command may not be recorded yet.
+			l := w.lapseOf(sub)
+			f.began, f.causes = l.causesOf(f.lost)
+			if l.since = ordered.Later(l.since, f.began); f.lost != 0 && !w.hasLasted(f) {
+				waiting = true
+				continue
+			}
 			if r = w.records[sub]; f.lost&^f.now.written&^r.Missing != 0 {
 				r.Missing |= f.lost &^ f.now.written
 				w.put(sub, r)

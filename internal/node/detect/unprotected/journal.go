@@ -58,7 +58,7 @@ func (w *Watcher) declaredByPlugin(ctx context.Context, read journals, r record,
 			}
 		}
 	}
-	slices.SortStableFunc(entries, func(a, b policyhistory.Entry) int { return b.Time.Compare(a.Time) })
+	slices.SortStableFunc(entries, func(a, b policyhistory.Entry) int { return b.Compare(&a) })
 
 	final := map[api.PolicyName]string{} // the value that the last command has given to each policy and mode
 	finalOf := func(object api.PolicyName, written string) string {
@@ -74,8 +74,10 @@ func (w *Watcher) declaredByPlugin(ctx context.Context, read journals, r record,
 			}
 		}
 		for _, edit := range slices.Backward(e.Writes()) {
-			if edit.After = finalOf(edit.PolicyName, edit.After); edit.Namespace == x.Namespace || edit.Namespace == "" {
-				taken |= takenBy(edit, r, x)
+			// The final value also has the edits that other tools have made between two commands.
+			lasting := edit
+			if lasting.After = finalOf(edit.PolicyName, edit.After); edit.Namespace == x.Namespace || edit.Namespace == "" {
+				taken |= takenBy(edit, r, x) & takenBy(lasting, r, x)
 			}
 		}
 	}

@@ -316,13 +316,71 @@ func TestAlertWaitsForTheLastEdit(t *testing.T) {
 func TestFurtherEditsDelayAnAlertByLessThanAMinute(t *testing.T) {
 	r := newCluster(t)
 	r.label("shop", nil)
-	for range 5 {
+	for range 4 {
 		r.label("ops", nil)
 		r.pass(5 * time.Second)
 		r.label("ops", enforce)
 		r.pass(5 * time.Second)
 	}
 	if len(r.alerts) != 1 || !strings.HasPrefix(r.alerts[0].Reason, "shop/db, shop/web lost") {
-		t.Errorf("got %+v after 50 seconds, want the loss in shop", r.alerts)
+		t.Errorf("got %+v after 40 seconds, want the loss in shop", r.alerts)
+	}
+}
+
+func TestCommandsDeclareOnlyTheirOwnLoss(t *testing.T) {
+	const both, ingress = "podSelector: {}, policyTypes: [Ingress, Egress]", "podSelector: {}, policyTypes: [Ingress]"
+	setUp := func(t *testing.T) *rig {
+		r := newRig(t, inKubernetes)
+		r.run("shop/db")
+		r.object("shop/closed", both)
+		r.label("shop", enforce)
+		r.expect()
+		return r
+	}
+	t.Run("another tool edits between two commands", func(t *testing.T) {
+		r := setUp(t)
+		r.command("shop/closed", both+", priority: 5")
+		r.pass(time.Hour)
+		r.object("shop/closed", ingress)
+		r.pass(5 * time.Second)
+		r.command("shop/closed", ingress+", priority: 6")
+		r.expect("shop/db lost the isolation of egress")
+	})
+	t.Run("the clock of an earlier user is ahead", func(t *testing.T) {
+		r := setUp(t)
+		r.command("shop/closed", both+", priority: 5")
+		r.journal[0].Number, r.journal[0].Time = 1, r.now.Add(30*time.Second)
+		r.command("shop/closed", ingress)
+		r.journal[0].Number = 2
+		r.expect()
+	})
+}
+
+// Edits elsewhere prolong the wait after a command. It ends while the next command is not yet recorded.
+func TestEachCommandHasTimeForItsEntry(t *testing.T) {
+	for delay := range 9 {
+		r := newRig(t, inKubernetes)
+		r.run("shop/db ops/api")
+		r.object("shop/in", "podSelector: {}, policyTypes: [Ingress]")
+		r.object("shop/out", "podSelector: {}, policyTypes: [Egress]")
+		r.object("ops/in", "podSelector: {}, policyTypes: [Ingress]")
+		r.label("shop", enforce)
+		r.label("ops", enforce)
+		r.expect()
+
+		r.command("shop/in", "")
+		for range delay {
+			r.label("ops", nil)
+			r.label("ops", enforce)
+			r.pass(5 * time.Second)
+		}
+		text := r.Desired.Snapshot().Policies.Set.Find(policy.Key{Kind: policy.KindPolicy, Namespace: "shop", Name: "out"}).Text
+		r.object("shop/out", "")
+		r.pass(10 * time.Second)
+		edit := api.PolicyText{PolicyName: api.PolicyName{Kind: policy.KindPolicy, Namespace: "shop", Name: "out"}, Before: text}
+		r.journal = slices.Insert(r.journal, 0, policyhistory.Entry{Time: r.now, Policies: []api.PolicyText{edit}})
+		if r.expect(); len(r.alerts) > 0 {
+			t.Errorf("after %d edits: got %q, want no alert", delay, r.alerts[0].Reason)
+		}
 	}
 }
