@@ -86,16 +86,16 @@ func (p *player) lose(args []string) {
 		}
 
 		poll(patience, func() bool { alerts = p.terminal.highLossAlerts(); return len(alerts) > 0 })
-		for _, a := range alerts {
-			p.note("  # alert: %s", a.Reason)
-			for _, x := range a.Details.Advice {
-				if x.Purpose == "relabel" {
-					p.note("$ %s", x.Command)
-					c.patchAsAdvised(x.Command)
-					continue
-				}
-				remedies = append(remedies, p.executeNoted(append(argumentsOf(x.Command), "--yes")...))
-			}
+		remedies = p.followLossAdvice(c, alerts)
+
+		// If the mode would have blocked pods with the wrong labels, the alert suggests it once they have the right ones.
+		if len(alerts) == 1 && len(remedies) == 0 {
+			var next []lossAlert
+			poll(patience, func() bool {
+				next = p.terminal.highLossAlerts()
+				return len(next) == 0 || !slices.ContainsFunc(next[0].Details.Advice, isRelabel)
+			})
+			remedies = p.followLossAdvice(c, next)
 		}
 	})
 	p.past[len(p.past)-1].diverged = true // neither matrix of the turn has the verdicts during the loss
@@ -111,6 +111,24 @@ func (p *player) lose(args []string) {
 		k.require(t, "remedy-restores", t.before.same(t.after), "%v differ after the advice of %q", t.before.changed(t.after), alerts[0].Reason)
 		k.require(t, "alert-ends", poll(patience, func() bool { return len(p.terminal.highLossAlerts()) == 0 }), "%q is still open", alerts[0].Reason)
 	})
+}
+
+func isRelabel(x advice) bool { return x.Purpose == "relabel" }
+
+// followLossAdvice runs the commands of some alerts, and returns those of Bulkhead.
+func (p *player) followLossAdvice(c *cluster, alerts []lossAlert) (remedies []*command) {
+	for _, a := range alerts {
+		p.note("  # alert: %s", a.Reason)
+		for _, x := range a.Details.Advice {
+			if isRelabel(x) {
+				p.note("$ %s", x.Command)
+				c.patchAsAdvised(x.Command)
+				continue
+			}
+			remedies = append(remedies, p.executeNoted(append(argumentsOf(x.Command), "--yes")...))
+		}
+	}
+	return remedies
 }
 
 // removeProtection removes one kind of setting from a namespace. The server has no controller that could delete the
@@ -161,11 +179,8 @@ func deploymentOf(s *service) object {
 	return object{"apiVersion": "apps/v1", "kind": "Deployment", "metadata": object{"name": s.name, "namespace": s.project}}
 }
 
-// patchAsAdvised sends the request of a kubectl command that patches a Deployment, or waits for its rollout.
+// patchAsAdvised sends the request of a kubectl command that patches a Deployment.
 func (c *cluster) patchAsAdvised(line string) {
-	if strings.Contains(line, " rollout status deployment ") { // followTemplate has ended it
-		return
-	}
 	var namespace, name, patch string
 	_, err := fmt.Sscanf(line, "kubectl -n %s patch deployment %s --type=merge -p %s", &namespace, &name, &patch)
 	must(err)

@@ -62,8 +62,7 @@ type relabeler struct {
 }
 
 // advise returns the commands that restore the labels of a service. It returns nil unless they restore all of its policies.
-// needsMode reports whether the service may still lack its mode afterwards. The commands then end by waiting for their
-// rollouts, because the mode would block the calls of pods that still have the wrong labels.
+// needsMode reports whether the service may still lack its mode afterwards.
 func (l relabeler) advise(ctx context.Context, f finding) (list []advice.Advice, needsMode bool) {
 	r := l.records[f.subject]
 	if len(r.Labels) == 0 {
@@ -73,10 +72,6 @@ func (l relabeler) advise(ctx context.Context, f finding) (list []advice.Advice,
 		return protectionOf(l.state, f.subject, []*identity.Workload{x})
 	}
 
-	var waits []advice.Advice
-	step := func(line string) advice.Advice {
-		return advice.Advice{Command: line, Purpose: advice.Relabel, Services: []string{f.String()}}
-	}
 	for _, x := range l.state.View.In(f.Namespace) {
 		isMember := x.Service == f.Service && l.counts(l.state, x)
 		if !isMember || r.Parts&^protectionOfPod(x).active() == 0 {
@@ -91,28 +86,39 @@ func (l relabeler) advise(ctx context.Context, f finding) (list []advice.Advice,
 
 		patch, restored := l.patchFor(r, x), *x
 		restored.Labels = patch.applyTo(x.Labels)
-		before, after := protectionOfPod(x), protectionOfPod(&restored)
+		after := protectionOfPod(&restored)
 		needsMode = needsMode || after.mode != policy.Enforce
-		if r.Parts&^before.written == 0 && after.mode != policy.Enforce { // it lacks only the mode, which no label restores
+		if !l.lacksPolicy(r, x) && after.mode != policy.Enforce { // it lacks only the mode, which no label restores
 			continue
 		}
 		if r.Parts&^after.written != 0 || l.needsNewLabels(r, x, restored.Labels) {
 			return nil, false
 		}
-		line, wait := l.commands(ctx, x, patch)
+		line := l.command(ctx, x, patch)
 		if line == "" {
 			return nil, false
 		}
-		list = advice.Merge(list, step(line))
-		if wait != "" {
-			waits = advice.Merge(waits, step(wait))
-		}
+		list = advice.Merge(list, advice.Advice{Command: line, Purpose: advice.Relabel, Services: []string{f.String()}})
 	}
-	if needsMode {
-		list = append(list, waits...)
-	}
-	slices.SortFunc(list, func(a, b advice.Advice) int { return strings.Compare(a.Command, b.Command) }) // label, patch, rollout
+	slices.SortFunc(list, func(a, b advice.Advice) int { return strings.Compare(a.Command, b.Command) })
 	return list, needsMode
+}
+
+// lacksPolicy reports whether a pod lacks a recorded part, or a recorded policy that would select it with the recorded labels.
+func (l relabeler) lacksPolicy(r record, x *identity.Workload) bool {
+	set, restored := l.state.Policies.Set, *x
+	restored.Labels = identity.Labels(labels.Merge(labels.Set(x.Labels), labels.Set(r.Labels)))
+	return r.Parts&^partsBy(set, x) != 0 || slices.ContainsFunc(set.Applying(&restored), func(p *policy.Policy) bool {
+		return slices.Contains(r.Policies, p.Key().String()) && !slices.Contains(set.Applying(x), p)
+	})
+}
+
+// wouldBlock reports whether enforcement would restrict a pod that lacks a policy, and so its permissions. Waiting for a
+// rollout would not prevent that, because a GitOps controller can revert the labels first.
+func (l relabeler) wouldBlock(f finding) bool {
+	return f.quarantine == "" && f.now.mode != policy.Enforce && slices.ContainsFunc(f.workloads, func(x *identity.Workload) bool {
+		return partsBy(l.state.Policies.Set, x) != 0 && l.lacksPolicy(l.records[f.subject], x)
+	})
 }
 
 // patchFor restores the labels that any policy selects. It removes a label only if a recorded policy rejects it and accepts its
@@ -187,26 +193,24 @@ func selects(s *metav1.LabelSelector, set identity.Labels) bool {
 	return err == nil && selector.Matches(labels.Set(set))
 }
 
-// commands returns the line that patches the labels of a pod where they come from, or "" if none would work. If that begins
-// a rollout, wait is the line that waits for its end.
-func (l relabeler) commands(ctx context.Context, x *identity.Workload, patch labelPatch) (line, wait string) {
+// command returns the line that patches the labels of a pod where they come from, or "" if none would work.
+func (l relabeler) command(ctx context.Context, x *identity.Workload, patch labelPatch) string {
 	kubectl := "kubectl -n " + quote.Shell(x.Namespace)
 	if x.Ownership == identity.ByOwner || naming.HasControllerLabels(x.Labels) {
 		c, found := l.controllerOf(ctx, x)
 		template := patch.applyTo(c.Labels)
 		switch {
 		case !found:
-			return "", ""
+			return ""
 		case !selects(&c.Selector, template): // a selector is immutable
-			return "", ""
+			return ""
 		case maps.Equal(template, c.Labels): // only the pod was changed
 		case c.Rolls:
 			text, _ := json.Marshal(patch) // it has only strings
 			body := fmt.Sprintf(`{"spec":{"template":{"metadata":{"labels":%s}}}}`, text)
-			object := c.Kind + " " + quote.Shell(c.Name)
-			return kubectl + " patch " + object + " --type=merge -p " + quote.Shell(body), kubectl + " rollout status " + object
+			return fmt.Sprintf("%s patch %s %s --type=merge -p %s", kubectl, c.Kind, quote.Shell(c.Name), quote.Shell(body))
 		default:
-			return "", ""
+			return ""
 		}
 	}
 
@@ -218,7 +222,7 @@ func (l relabeler) commands(ctx context.Context, x *identity.Workload, patch lab
 		}
 		words = append(words, quote.Shell(word))
 	}
-	return strings.Join(words, " "), ""
+	return strings.Join(words, " ")
 }
 
 // controllerOf finds the controller of a pod by its selector and its name, because the selectors of controllers can overlap.

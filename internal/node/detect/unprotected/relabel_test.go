@@ -133,11 +133,11 @@ func TestAdviceRestoresLabels(t *testing.T) {
 	}
 }
 
-// A renamed service loses its mode with its labels, because they tie it to its former name.
+// A renamed service loses its mode with its labels, because they tie it to its former name. The mode is not advised while it
+// would restrict pods with the wrong labels.
 func TestAdviceRestoresLabelsAndMode(t *testing.T) {
 	const (
 		patch = `kubectl -n shop patch deployment shop-db --type=merge -p '{"spec":{"template":{"metadata":{"labels":{"app":"db"}}}}}'`
-		wait  = "kubectl -n shop rollout status deployment shop-db"
 		mode  = "bulkhead mode shop/db enforce"
 	)
 	rollOut := func(r *rig) { r.rollOut(identity.Labels{"app": "redis"}) }
@@ -146,14 +146,19 @@ func TestAdviceRestoresLabelsAndMode(t *testing.T) {
 		happen       func(*rig)
 		want         []string
 	}{
-		{name: "a rollout", happen: rollOut, want: []string{patch, wait, mode}},
+		{name: "a rollout", happen: rollOut, want: []string{patch, mode}},
+		{name: "a policy keeps the isolation", policy: "podSelector: {}, policyTypes: [Ingress]", happen: rollOut, want: []string{patch}},
+		{
+			name: "it keeps the isolation, and the labels cannot be restored", policy: "podSelector: {}, policyTypes: [Ingress]",
+			happen: func(r *rig) { rollOut(r); r.controllers[0].Rolls = false }, want: []string{"bulkhead protect shop/db"},
+		},
 		{
 			name: "a policy isolates the pods with the wrong labels", policy: "podSelector: {}, policyTypes: [Egress]",
-			happen: rollOut, want: []string{patch, wait, mode},
+			happen: rollOut, want: []string{patch},
 		},
 		{
 			name: "a policy selects a derived label", policy: "podSelector: {matchLabels: {bulkhead.dev/service: db}}, policyTypes: [Egress]",
-			happen: rollOut, want: []string{patch, wait, mode},
+			happen: rollOut, want: []string{patch},
 		},
 		{name: "one of two replicas", happen: func(r *rig) {
 			replica := *r.db()
@@ -178,7 +183,11 @@ func TestAdviceRestoresLabelsAndMode(t *testing.T) {
 				got = append(got, x.Command)
 			}
 			if !slices.Equal(got, tt.want) {
-				t.Errorf("got %q, want %q", got, tt.want)
+				t.Fatalf("got %q, want %q", got, tt.want)
+			}
+			if strings.HasPrefix(got[0], "kubectl") {
+				r.kubectl(got[0])
+				r.expect("restore it: " + mode + ";")
 			}
 		})
 	}
@@ -191,6 +200,19 @@ func TestLostModeRestoresNoLabels(t *testing.T) {
 	r.rollOut(identity.Labels{"version": "2"})
 	r.object("shop/retired", "podSelector: {matchLabels: {version: '1'}}, policyTypes: [Egress]")
 	r.start()
+	r.expect("restore it: bulkhead mode shop/db enforce;")
+}
+
+func TestLostModeKeepsLabelsThatDifferBetweenPods(t *testing.T) {
+	r := newDeployment(t)
+	replica := *r.db()
+	replica.ID, replica.Name, replica.Addrs = "shop/replica", "shop-db-2", nil
+	replica.Labels = patched(replica.Labels, identity.Labels{"exempt": "true"})
+	r.object("shop/closed", "podSelector: {}, policyTypes: [Ingress]")
+	r.Index.Upsert(replica)
+	r.expect()
+
+	r.label("shop", map[string]string{"": "enforce", "db": "learn"})
 	r.expect("restore it: bulkhead mode shop/db enforce;")
 }
 

@@ -66,6 +66,9 @@ func (w *Watcher) alertOf(ctx context.Context, s *state.State, e episode, group 
 		if len(list) < len(all) {
 			a.Advice += fmt.Sprintf("; these are the first %d of %d commands, and afterwards this alert lists the next", len(list), len(all))
 		}
+		if has(advice.Relabel) && slices.ContainsFunc(group, relabeler{w, s}.wouldBlock) {
+			a.Advice += "; if the mode does not return with the labels, this alert then suggests the command that sets it"
+		}
 		if has(advice.Undo) && slices.ContainsFunc(group, finding.followsEditOfPolicy) {
 			a.Advice += "; if the policy is applied from Git, add --out with its folder, and commit the files"
 		}
@@ -146,10 +149,13 @@ func (w *Watcher) mismatches(s *state.State, group []finding) (list []string) {
 		byName[p.Key().String()] = p
 	}
 	for _, f := range group {
+		if f.lost&^f.now.written == 0 && !(relabeler{w, s}).wouldBlock(f) {
+			continue
+		}
 		for _, name := range w.records[f.subject].Policies {
 			p := byName[name]
 			isLeftOut := func(x *identity.Workload) bool { return !slices.Contains(s.Policies.Set.Applying(x), p) }
-			if p != nil && f.lost&^f.now.written != 0 && slices.ContainsFunc(f.workloads, isLeftOut) {
+			if p != nil && slices.ContainsFunc(f.workloads, isLeftOut) {
 				list = append(list, fmt.Sprintf("%s (%s)", name, metav1.FormatLabelSelector(&p.Spec.PodSelector)))
 			}
 		}
@@ -204,10 +210,10 @@ func (w *Watcher) restoring(ctx context.Context, s *state.State, words directory
 			list = append(list, advice.Advice{Command: c.String(), Purpose: advice.Quarantine, Services: []string{f.String()}})
 		case len(relabeling) > 0:
 			list = append(list, relabeling...)
-			if needsMode {
+			if needsMode && !labels.wouldBlock(f) {
 				modes = append(modes, f)
 			}
-		case f.lost&^f.now.written == 0:
+		case f.lost&^f.now.written == 0 && !labels.wouldBlock(f):
 			modes = append(modes, f)
 		default:
 			policies = append(policies, f)
