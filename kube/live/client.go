@@ -82,6 +82,8 @@ type events struct {
 	body io.ReadCloser
 	r    *bufio.Reader // buffers body
 	dec  *json.Decoder // reads from r; nil until the response is known to be JSON
+
+	writes lastWrites
 }
 
 // jsonEvent is a watch event whose object is decoded as T.
@@ -129,6 +131,7 @@ func (e *events) Decode() (watch.EventType, runtime.Object, error) {
 		return "", nil, err
 	}
 	i.object.Seen = time.Now()
+	e.writes.note(i.object)
 	return kind, i, nil
 }
 
@@ -148,6 +151,6 @@ func (f *follower) watch(ctx context.Context, o metav1.ListOptions) (watch.Inter
 	if err != nil {
 		return nil, err
 	}
-	decoder := &events{f: f, body: body, r: bufio.NewReader(body)}
+	decoder := &events{f: f, body: body, r: bufio.NewReader(body), writes: lastWrites{}}
 	return watch.NewStreamWatcherWithLogger(klog.FromContext(ctx), decoder, reporter{}), nil
 }

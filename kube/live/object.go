@@ -51,6 +51,7 @@ type Object struct {
 	Manager string
 	Source  string
 	Managed time.Time
+	owned   int // the size of the field sets of all managers, in bytes
 
 	Seen time.Time // when a watch delivered it; zero if it came from a list
 

@@ -18,6 +18,9 @@ func (o *Object) readManager(metadata objectFields) {
 	var names []string
 	var latest time.Time
 	for _, e := range entries {
+		if e.Subresource == "" && e.FieldsV1 != nil {
+			o.owned += len(e.FieldsV1.Raw)
+		}
 		if e.Subresource != "" || e.Time == nil || e.Time.Time.Before(latest) {
 			continue
 		}
@@ -28,6 +31,26 @@ func (o *Object) readManager(metadata objectFields) {
 	}
 	o.Manager, o.Managed = strings.Join(slices.Compact(names), " or "), latest
 	o.Source = sourceOf(o.Manager, metadata)
+}
+
+// lastWrites has the latest version of each object that a watch has delivered with a manager, by UID.
+type lastWrites map[string]lastWrite
+
+type lastWrite struct {
+	managed time.Time
+	owned   int
+}
+
+// note clears the Manager of an object whose write has only removed fields. Such a write has no entry of its own, so the latest
+// entry is that of an earlier write.
+func (w lastWrites) note(o *Object) {
+	if o.Managed.IsZero() {
+		return
+	}
+	if last := w[o.UID]; !o.Managed.After(last.managed) && o.owned < last.owned {
+		o.Manager = ""
+	}
+	w[o.UID] = lastWrite{o.Managed, o.owned}
 }
 
 // sourceOf names the object for which a controller wrote, by the marks that it leaves. It returns "" for other managers.

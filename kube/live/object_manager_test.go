@@ -26,3 +26,20 @@ func TestSourceOfAController(t *testing.T) {
 		}
 	}
 }
+
+func TestRemovalHasNoManager(t *testing.T) {
+	writes := lastWrites{}
+	for _, tt := range []struct{ name, second, fields, want string }{
+		{"a creation", "00", `{"f:a":{},"f:b":{},"f:c":{}}`, "helm"},
+		{"a new value in the same second", "00", `{"f:a":{},"f:b":{},"f:c":{}}`, "helm"},
+		{"a removal by another tool", "00", `{"f:a":{},"f:b":{}}`, ""},
+		{"a removal by an apply", "02", `{"f:a":{}}`, "helm"},
+	} {
+		entries := fmt.Sprintf(`[{"manager": "helm", "time": "2026-01-31T03:00:%sZ", "fieldsV1": %s}]`, tt.second, tt.fields)
+		var o Object
+		o.readManager(objectFields{"managedFields": []byte(entries)})
+		if writes.note(&o); o.Manager != tt.want {
+			t.Errorf("%s: got the manager %q, want %q", tt.name, o.Manager, tt.want)
+		}
+	}
+}
