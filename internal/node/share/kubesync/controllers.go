@@ -23,13 +23,18 @@ type controllerObject struct {
 	}
 }
 
+// rolls reports whether the controller replaces all its pods when its template changes.
+func (o controllerObject) rolls() bool {
+	return !o.Spec.Paused && o.Spec.UpdateStrategy.Type != "OnDelete" && o.Spec.UpdateStrategy.RollingUpdate.Partition == 0
+}
+
 // Controllers reads the Deployments and StatefulSets of a namespace.
 func (k *API) Controllers(ctx context.Context, namespace string) (out []state.Controller, _ error) {
 	for _, kind := range []string{"deployment", "statefulset"} {
 		err := restclient.List(ctx, k.Client(), "/apis/apps/v1/namespaces/"+namespace+"/"+kind+"s", func(o controllerObject) {
 			out = append(out, state.Controller{
 				Kind: kind, Name: o.Metadata.Name, Selector: o.Spec.Selector, Labels: o.Spec.Template.Metadata.Labels,
-				Rolls: !o.Spec.Paused && o.Spec.UpdateStrategy.Type != "OnDelete" && o.Spec.UpdateStrategy.RollingUpdate.Partition == 0,
+				Rolls: o.rolls(),
 			})
 		})
 		if err != nil {

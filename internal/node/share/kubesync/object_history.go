@@ -139,6 +139,11 @@ func managersOf(keys map[string]bool, objects map[string]*live.Object) string {
 	return strings.Join(ordered.Union(names), ", ")
 }
 
+// mayShareChange is false for the plugin and another tool, because a change has one author, by which commands are recognized.
+func mayShareChange(a, b string) bool {
+	return a == "" || b == "" || policyhistory.MayBePlugin(a) == policyhistory.MayBePlugin(b)
+}
+
 // writtenAt returns when the API server has stored the first of some objects, so that all nodes give their change the same
 // number. It returns now if no object has that time, as after a deletion.
 func writtenAt(keys map[string]bool, objects map[string]*live.Object, now time.Time) time.Time {
@@ -172,7 +177,8 @@ func (h *objectHistory) record(p *desired.Plan, objects map[string]*live.Object,
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	// An edit continues the latest change if it follows soon and is about other objects.
-	continues := len(h.changes) > 0 && now.Sub(h.last) < sameChange
+	who := managersOf(keys, objects)
+	continues := len(h.changes) > 0 && now.Sub(h.last) < sameChange && mayShareChange(h.changes[len(h.changes)-1].Who, who)
 	isLate := false
 	for key := range keys {
 		// An object without a time comes from a list. So does a repeated deletion, which the cache missed before a crash.
@@ -197,7 +203,6 @@ func (h *objectHistory) record(p *desired.Plan, objects map[string]*live.Object,
 	c := &h.changes[latest]
 	c.Policies = append(c.Policies, policies...)
 	c.Modes = append(c.Modes, modes...)
-	who := managersOf(keys, objects)
 	c.Who = cmp.Or(c.Who, who)
 	h.recorded(p, api.RecordedChange{Number: c.Number, Who: who})
 	h.last = now

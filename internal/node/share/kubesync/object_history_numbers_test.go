@@ -1,9 +1,14 @@
 package kubesync
 
 import (
+	"strconv"
 	"testing"
 	"time"
 
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/policyhistory"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/desired"
 	"github.com/bulkhead-firewall/bulkhead/kube/live"
 )
 
@@ -23,5 +28,19 @@ func TestWrittenAt(t *testing.T) {
 	}
 	if later := stored.Add(time.Minute); !writtenAt(keys, objectsSeenAt(later), later).Equal(later) {
 		t.Error("a change without a recent write does not have the time of its event")
+	}
+}
+
+func TestCommandBeginsItsOwnChange(t *testing.T) {
+	h, now := objectHistory{recorded: func(*desired.Plan, api.RecordedChange) {}}, time.Now()
+	for i, manager := range []string{"helm", "kubectl", policyhistory.PluginManager} {
+		p := &desired.Plan{}
+		p.Diff = make([]state.PolicyChange, 1)
+		p.Diff[0].Name = strconv.Itoa(i)
+		edits, _ := p.ObjectEdits()
+		h.record(p, map[string]*live.Object{editKey(edits[0]): {Manager: manager, Managed: now, Seen: now}}, now)
+	}
+	if len(h.changes) != 2 || h.changes[1].Who != policyhistory.PluginManager {
+		t.Errorf("got %+v, want one change of the other tools, and one of the plugin", h.changes)
 	}
 }
