@@ -2,10 +2,13 @@ package policyhistory
 
 import (
 	"context"
+	"fmt"
 	"sync/atomic"
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/change"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/advice"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 )
@@ -99,6 +102,26 @@ func (c *Confirmation) Admit(r *api.ApplyRequest) error {
 		return pendingError(p)
 	}
 	return nil
+}
+
+// Warnings names the policies of the pending change that a finished plan edits, because the rollback will skip them.
+func (c *Confirmation) Warnings(plan *change.Plan, l Log) (warnings []string) {
+	p := c.Get()
+	if p == nil {
+		return nil
+	}
+	g, err := l.find(p.Generation)
+	if err != nil {
+		return []string{fmt.Sprintf("the unconfirmed change %d cannot be rolled back: %v", p.Generation, err)}
+	}
+	for _, written := range g.Changes {
+		if stillApplies(written, plan.Before) && !stillApplies(written, plan.After) {
+			ref, _ := state.ParsePolicyRef(written.Slot) // it names a current policy
+			warnings = append(warnings, fmt.Sprintf("policy %s is part of the unconfirmed change %d; after this edit, "+
+				"it stays even if that change is rolled back", ref, p.Generation))
+		}
+	}
+	return warnings
 }
 
 func pendingError(p *Pending) error {

@@ -61,6 +61,9 @@ func (st *State) planRequest(r api.ApplyRequest, o change.Options) (p *Plan, err
 	if err := st.checkExpiries(p); err != nil && len(p.Reverted) == 0 {
 		return nil, err
 	}
+	if len(r.Edits) > 0 {
+		p.Result.Warnings = append(p.Result.Warnings, st.pending.Warnings(&p.Plan, st.policyHistory())...)
+	}
 	if r.Do == api.DoMerge {
 		return p, nil // its records were verified when they arrived
 	}
