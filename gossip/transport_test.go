@@ -34,3 +34,17 @@ func TestDialEndsWithItsAddress(t *testing.T) {
 		})
 	}
 }
+
+// The caller has to get the connection, because nobody else would close it. The bubble fails if a goroutine remains.
+func TestDialKeepsALateConnection(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		want := &net.TCPConn{}
+		late := func(ctx context.Context) (net.Conn, error) {
+			<-ctx.Done()
+			return want, nil
+		}
+		if got, err := dialUntil(late, func() bool { return true }); got != want || err != nil {
+			t.Errorf("got %v and %v, want the connection", got, err)
+		}
+	})
+}
