@@ -51,8 +51,9 @@ func (d difference) lacksGossip() bool {
 		return false
 	}
 	if want, isNumber := d.want.(float64); isNumber {
-		got, _ := d.got.(float64) // 0 may be absent
-		return d.in("status") && strings.HasSuffix(d.subject, ".edges") && got < want && int(want-got) <= d.maxGossipEdges()
+		got, isCount := d.got.(float64)
+		isCount = isCount || d.got == nil // 0 may be absent
+		return d.in("status") && strings.HasSuffix(d.subject, ".edges") && isCount && got < want && int(want-got) <= d.maxGossipEdges()
 	}
 
 	lost, isList := d.want.([]any) // the list is absent if it has lost all elements

@@ -56,6 +56,7 @@ func TestOnlyGossipMayBeMissing(t *testing.T) {
 		pair("another port", false, with("7946", "8080"), denying()),
 		pair("new gossip", false, denying(), denying(gossip)),
 		pair("a much lower count", false, status("edges", 7), status("edges", 4)),
+		pair("a count that is no number", false, status("edges", 2), printing("status", `{"edges":"2","nodes":["n2"]}`)),
 		pair("another count", false, status("policies", 7), status("policies", 6)),
 		pair("another error", false, exiting("alerts show abc123", 0, "", alert), exiting("alerts show abc123", exitError, "no daemon")),
 		pair("another unknown alert", false, exiting("allow abc123", 0, "", mixed), exiting("allow abc123", exitError, unknown)),
