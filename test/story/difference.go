@@ -35,6 +35,7 @@ var otherSubjects = []string{ofExitCode, ofCommands, ofVerdict, ofMode, ofPacket
 type difference struct {
 	number int // of the step, from 1
 	step   string
+	play   int // of this release, from 0
 
 	// The command with each release. For a difference of the whole step, they are its last commands, if it has any.
 	previous, current typedCommand
@@ -79,6 +80,7 @@ func excerpt(v any) string {
 // A comparison is the result of playing one story with two releases.
 type comparison struct {
 	unlisted  []difference
+	lasting   []difference        // of the matrix, which an earlier step has caused
 	corrected map[*correction]int // the number of differences that each explains
 	steps     int                 // that were compared
 	diverged  bool                // a correction has ended it
@@ -103,7 +105,9 @@ func compare(previous, current []outcome, allowed []*correction) comparison {
 		all := differencesOf(i+1, previous[i], current[i], heirs)
 
 		// The matrix keeps a difference until something changes it. Only the first step is its cause.
-		found := filter(all, func(d difference) bool { return !slices.ContainsFunc(former, d.continues) })
+		lasts := func(d difference) bool { return slices.ContainsFunc(former, d.continues) }
+		found := filter(all, func(d difference) bool { return !lasts(d) })
+		c.lasting = append(c.lasting, filter(all, lasts)...)
 		former = all
 
 		cause := c.sortOut(found, allowed)

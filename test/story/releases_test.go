@@ -22,7 +22,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/testkit/testseed"
 )
 
-var playsPerDifference = flag.Int("plays", 3, "plays of this release in which a difference has to occur, so that none is due to timing")
+var playsPerDifference = flag.Int("plays", 3, "limit of the plays of this release that show whether a difference is due to timing")
 
 // maxAttempts limits the search for the steps that the previous release can take.
 const maxAttempts = 5
@@ -192,10 +192,10 @@ func (r *twoReleases) require(t *testing.T, want *recording, with programs, fold
 		r.count(fmt.Sprintf("plays with a correction: %s: %.60s", x.commands, x.result), 1)
 	}
 
-	recurring := r.persisting(c.unlisted, want, got, with, folder)
-	if timed := filter(c.unlisted, func(d difference) bool { return !slices.ContainsFunc(recurring, d.isAtPlaceOf) }); len(timed) > 0 {
-		t.Logf("%d differences are due to timing, beginning with %v", len(timed), timed[0])
-		r.count("differences that are due to timing", len(timed))
+	recurring, excused := r.persisting(c.unlisted, want, got, with, folder)
+	for _, line := range excused {
+		t.Log(line)
+		r.count("differences that are due to timing", 1)
 	}
 
 	if verbose {
@@ -208,10 +208,10 @@ func (r *twoReleases) require(t *testing.T, want *recording, with programs, fold
 	}
 }
 
-// persisting plays a story again until timing explains the differences of its first plays, and returns the others. The previous
-// release plays more often: that can only show further results of its own, whereas each play of this release is a chance for
-// an intermittent error to pass.
-func (r *twoReleases) persisting(list []difference, want, got *recording, with programs, folder fstest.MapFS) []difference {
+// persisting plays a story again until timing explains the differences of its first plays, and returns the others and what it
+// has excused. The previous release plays more often: that can only show further results of its own, whereas each play of this
+// release is a chance for an intermittent error to pass.
+func (r *twoReleases) persisting(list []difference, want, got *recording, with programs, folder fstest.MapFS) ([]difference, []string) {
 	all := plays{previous: [][]outcome{want.outcomes}, current: [][]outcome{got.outcomes}, allowed: r.allowed}
 	for len(list) > 0 && len(all.previous) < 2**playsPerDifference-1 {
 		again := record(want.story, stepsOf(want.story), programsIn(r.previous), folder)
@@ -226,7 +226,7 @@ func (r *twoReleases) persisting(list []difference, want, got *recording, with p
 			list = all.persisting(list)
 		}
 	}
-	return list
+	return list, all.excused
 }
 
 // playCurrent repeats a recording with other programs, and compares the two.
