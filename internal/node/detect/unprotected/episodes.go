@@ -80,16 +80,24 @@ func (w *Watcher) report(ctx context.Context, s *state.State, found []finding, l
 			renames = append(renames, a.Reason+"; "+a.Advice)
 		}
 		essence := essenceOf(a)
-		isListed := slices.ContainsFunc(listed, func(o alert.Alert) bool { return o.Details.Episode == name })
+		isValid := func(o alert.Alert) bool { return o.Details.Episode == name && !w.isOutdated(ctx, o, a) }
 
-		// An earlier daemon knew the causes, so its text stays until the findings change.
-		if last, isSent := w.sent[name]; last != essence && (isSent || !isListed) {
+		// An earlier daemon knew the causes, so its text stays until the findings change or its commands no longer work.
+		if last, isSent := w.sent[name]; last != essence && (isSent || !slices.ContainsFunc(listed, isValid)) {
 			w.env.Alerts.Send(a)
 		}
 		w.sent[name] = essence
 	}
 	w.warn(renames)
 	return w.closeEnded(open, listed) || len(open) > 0
+}
+
+// isOutdated reports whether the alert of an earlier daemon advises a command that no longer works.
+func (w *Watcher) isOutdated(ctx context.Context, earlier, current alert.Alert) bool {
+	return slices.ContainsFunc(earlier.Details.Advice, func(x advice.Advice) bool {
+		isAdvised := slices.ContainsFunc(current.Details.Advice, func(y advice.Advice) bool { return y.Command == x.Command })
+		return x.Purpose == advice.Relabel && !isAdvised || x.Purpose == advice.Undo && x.Change <= w.objectHistory(ctx).Since
+	})
 }
 
 // warn replaces the warnings of status. Each has the key of its position, so that the surplus ones can be cleared.

@@ -2,9 +2,11 @@ package unprotected
 
 import (
 	"context"
+	"maps"
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 )
 
@@ -14,13 +16,19 @@ const rereadEvery = time.Minute
 // reads has what recent checks have read for their advice.
 type reads struct {
 	until       time.Time
-	history     *api.ObjectHistory            // nil after any change
-	controllers map[string][]state.Controller // by namespace
+	history     *api.ObjectHistory     // nil after any change
+	controllers map[string]controllers // by namespace
+}
+
+// controllers are those of a namespace.
+type controllers struct {
+	list []state.Controller
+	pods map[string]identity.Labels // before the list was read, by ID
 }
 
 func (r *reads) expire(now time.Time) {
 	if !now.Before(r.until) {
-		*r = reads{until: now.Add(rereadEvery), controllers: map[string][]state.Controller{}}
+		*r = reads{until: now.Add(rereadEvery), controllers: map[string]controllers{}}
 	}
 }
 
@@ -33,14 +41,23 @@ func (w *Watcher) objectHistory(ctx context.Context) api.ObjectHistory {
 	return *w.reads.history
 }
 
-func (w *Watcher) controllersIn(ctx context.Context, namespace string) []state.Controller {
-	w.reads.expire(w.env.Now())
-	if _, isRead := w.reads.controllers[namespace]; !isRead {
-		list, err := w.hooks.Controllers(ctx, namespace)
-		if err != nil {
-			w.env.Log.Warn("controllers not read, so no command restores their labels", "namespace", namespace, "err", err)
-		}
-		w.reads.controllers[namespace] = list
+// controllersNear returns the controllers in the namespace of a pod. They are read after the pod got its labels, because an
+// earlier template does not show where those come from.
+func (l relabeler) controllersNear(ctx context.Context, x *identity.Workload) []state.Controller {
+	l.reads.expire(l.env.Now())
+	read := l.reads.controllers[x.Namespace]
+	if labels, isKnown := read.pods[x.ID]; isKnown && maps.Equal(labels, x.Labels) {
+		return read.list
 	}
-	return w.reads.controllers[namespace]
+
+	list, err := l.hooks.Controllers(ctx, x.Namespace)
+	if err != nil {
+		l.env.Log.Warn("controllers not read, so no command restores their labels", "namespace", x.Namespace, "err", err)
+	}
+	read = controllers{list, map[string]identity.Labels{}}
+	for _, pod := range l.state.View.In(x.Namespace) {
+		read.pods[pod.ID] = pod.Labels
+	}
+	l.reads.controllers[x.Namespace] = read
+	return list
 }

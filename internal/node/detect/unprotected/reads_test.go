@@ -1,6 +1,7 @@
 package unprotected_test
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -36,4 +37,49 @@ func TestAdviceFollowsAChangeAtOnce(t *testing.T) {
 	if r.reads != 1 {
 		t.Errorf("got %d reads after a change", r.reads)
 	}
+}
+
+func TestAdviceIsNewerThanTheLoss(t *testing.T) {
+	for name, pause := range map[string]time.Duration{"the alert stays open": 0, "the alert has closed": 5 * time.Second} {
+		t.Run(name, func(t *testing.T) {
+			r := newDeployment(t)
+			r.rollOut(identity.Labels{"app": "redis"})
+			r.pass(20 * time.Second)
+			r.kubectl(r.alerts[0].Details.Advice[0].Command)
+			r.pass(pause)
+
+			r.setLabels(patched(r.db().Labels, identity.Labels{"app": ""}))
+			r.pass(20 * time.Second)
+			r.kubectl(r.alerts[len(r.alerts)-1].Details.Advice[0].Command)
+			if a := r.alerts[len(r.alerts)-1]; !strings.Contains(a.Advice, "label pod shop-db-1 --overwrite app=db") {
+				t.Errorf("got %q, want the label for the pod, because the template has it", a.Advice)
+			}
+			r.expect()
+		})
+	}
+}
+
+func TestNextDaemonReplacesOutdatedAdvice(t *testing.T) {
+	t.Run("labels", func(t *testing.T) {
+		r := newDeployment(t)
+		r.rollOut(identity.Labels{"app": "redis"})
+		r.expect("patch deployment")
+		r.stop()
+		r.controllers[0].Labels["app"] = "db"
+		r.start()
+		r.expect("label pod")
+	})
+	t.Run("undo", func(t *testing.T) {
+		r := newDeployment(t)
+		r.object("shop/db", "")
+		r.expect("bulkhead undo 2")
+		r.stop()
+		r.start() // with the history, as on a node that takes over
+		r.expect("done by flux", "bulkhead undo 2")
+
+		r.stop()
+		r.restartHistory()
+		r.start()
+		r.expect("that came from Policy shop/db", "restore the missing policies from their source, or write new ones: bulkhead protect shop/db;")
+	})
 }

@@ -227,7 +227,7 @@ func (l relabeler) command(ctx context.Context, x *identity.Workload, patch labe
 
 // controllerOf finds the controller of a pod by its selector and its name, because the selectors of controllers can overlap.
 func (l relabeler) controllerOf(ctx context.Context, x *identity.Workload) (best state.Controller, found bool) {
-	for _, c := range l.controllersIn(ctx, x.Namespace) {
+	for _, c := range l.controllersNear(ctx, x) {
 		isNamed := c.Kind == restart.ControllerKind(x.Labels) && strings.HasPrefix(x.Name, c.Name+"-")
 		owns := isNamed && selects(&c.Selector, x.Labels)
 		if owns && len(c.Name) > len(best.Name) {
