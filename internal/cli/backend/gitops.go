@@ -3,7 +3,6 @@ package backend
 import (
 	"context"
 	"encoding/json"
-	"fmt"
 	"slices"
 	"strings"
 
@@ -18,16 +17,7 @@ func managedBy(e edit) string {
 	if e.before == nil || isLiveLimit(e) {
 		return ""
 	}
-	for _, c := range controllers {
-		if !c.reverts(e) {
-			continue
-		}
-		if application := c.application(e.before); application != "" {
-			return fmt.Sprintf("%s (%q)", c.name, application)
-		}
-		return c.name
-	}
-	return ""
+	return e.shared().Manager()
 }
 
 // checkManaged returns an error with the edits as patches if another tool manages any of their objects.

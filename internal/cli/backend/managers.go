@@ -11,6 +11,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 
+	"github.com/bulkhead-firewall/bulkhead/internal/model/gitops"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/policyhistory"
 	"github.com/bulkhead-firewall/bulkhead/internal/restclient"
 	"github.com/bulkhead-firewall/bulkhead/kube"
@@ -29,7 +30,7 @@ const (
 
 // managerOf returns the field manager for an edit.
 func managerOf(e edit) string {
-	if !e.isOfPolicy() || e.isUpdate() && isTracked(e.before) {
+	if !e.isOfPolicy() || e.isUpdate() && gitops.IsTracked(e.shared().Before) {
 		return lastingManager
 	}
 	return fieldManager
@@ -86,7 +87,7 @@ func keysOwnedBy(o *object, managers ...string) *object {
 		isOurs := key == kube.ModeLabel || key == kube.ModeLimitAnnotation || key == kube.QuarantineAnnotation ||
 			strings.HasPrefix(key, kube.ModeAnnotationPrefix) || strings.HasPrefix(key, replacedPrefix)
 		return !isOurs || !slices.ContainsFunc(o.ManagedFields, func(f metav1.ManagedFieldsEntry) bool {
-			return slices.Contains(managers, f.Manager) && ownsKey(f, key)
+			return slices.Contains(managers, f.Manager) && gitops.OwnsKey(f, key)
 		})
 	}
 	out := namespaceObject(o.Name)

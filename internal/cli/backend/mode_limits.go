@@ -8,6 +8,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/gitops"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/policytext"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/kube"
@@ -65,7 +66,7 @@ func changesLimit(e edit) bool {
 // has set these. A controller leaves such keys alone, because they are not in its manifest.
 func isLiveLimit(e edit) bool {
 	removesOwnLabel := slices.ContainsFunc(e.before.ManagedFields, func(f metav1.ManagedFieldsEntry) bool {
-		return f.Manager == lastingManager && e.isUpdate() && e.after.Labels[kube.ModeLabel] == "" && ownsChangedKey(f, e)
+		return f.Manager == lastingManager && e.isUpdate() && e.after.Labels[kube.ModeLabel] == "" && gitops.OwnsChangedKey(f, e.shared())
 	})
 	if !changesLimit(e) && !removesOwnLabel {
 		return false
@@ -77,7 +78,7 @@ func isLiveLimit(e edit) bool {
 		}
 	}
 	return !slices.ContainsFunc(e.before.ManagedFields, func(f metav1.ManagedFieldsEntry) bool {
-		return f.Manager != lastingManager && f.Manager != fieldManager && ownsChangedKey(f, e)
+		return f.Manager != lastingManager && f.Manager != fieldManager && gitops.OwnsChangedKey(f, e.shared())
 	})
 }
 

@@ -10,12 +10,13 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/gitops"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/policyhistory"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
 const (
-	lastApplied = "kubectl.kubernetes.io/last-applied-configuration"
+	lastApplied = gitops.LastApplied
 	changeCause = policyhistory.ChangeCause
 
 	// maxLastApplied leaves room for other annotations within the API server's limit of 256 KiB.
@@ -23,11 +24,7 @@ const (
 )
 
 // object is a policy or a Namespace, without its status.
-type object struct {
-	metav1.TypeMeta   `json:",inline"`
-	metav1.ObjectMeta `json:"metadata"`
-	Spec              map[string]any `json:"spec,omitempty"`
-}
+type object gitops.Object
 
 // kind locates the objects of one kind in the API.
 type kind struct {
@@ -183,3 +180,7 @@ func (e edit) object() *object { return cmp.Or(e.after, e.before) }
 func (e edit) isOfPolicy() bool { return e.object().Kind != "Namespace" }
 
 func (e edit) isUpdate() bool { return e.before != nil && e.after != nil }
+
+func (e edit) shared() gitops.Edit {
+	return gitops.Edit{Before: (*gitops.Object)(e.before), After: (*gitops.Object)(e.after)}
+}

@@ -16,6 +16,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/alert"
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/gitops"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
 	"github.com/bulkhead-firewall/bulkhead/internal/restclient"
@@ -109,11 +110,9 @@ func (b *Cluster) replacementWarnings(ctx context.Context, r api.QuarantineReque
 		if err != nil || live == nil {
 			continue
 		}
-		for _, c := range controllers {
-			if c.replaces != nil && c.replaces(live.Annotations) {
-				warnings = append(warnings, fmt.Sprintf("%s replaces the Namespace %s at its next sync, which lifts this quarantine; "+
-					"pause that sync, or remove Replace=true from the Namespace in your repository", c.name, name))
-			}
+		if tool := gitops.Replacer((*gitops.Object)(live)); tool != "" {
+			warnings = append(warnings, fmt.Sprintf("%s replaces the Namespace %s at its next sync, which lifts this quarantine; "+
+				"pause that sync, or remove Replace=true from the Namespace in your repository", tool, name))
 		}
 	}
 	return warnings

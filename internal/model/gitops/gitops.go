@@ -1,8 +1,11 @@
-package backend
+// Package gitops recognizes the Kubernetes objects whose live Edits Argo CD, Flux or Helm would revert. Commands refuse such
+// an edit, and alerts do not advise it.
+package gitops
 
 import (
 	"bytes"
 	"encoding/json"
+	"fmt"
 	"maps"
 	"reflect"
 	"slices"
@@ -11,7 +14,34 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
-// controller is a tool that reverts live edits, with the marks that it leaves on an object.
+// LastApplied is the annotation in which a client-side apply records its manifest.
+const LastApplied = "kubectl.kubernetes.io/last-applied-configuration"
+
+// Object is a policy or a Namespace, without its status.
+type Object struct {
+	metav1.TypeMeta   `json:",inline"`
+	metav1.ObjectMeta `json:"metadata"`
+	Spec              map[string]any `json:"spec,omitempty"`
+}
+
+// Edit is the change of an existing object. After is nil for a deletion.
+type Edit struct{ Before, After *Object }
+
+// Manager returns the tool that would revert the Edit or conflict with it, or "".
+func (e Edit) Manager() string {
+	for _, c := range controllers {
+		if !c.reverts(e) {
+			continue
+		}
+		if application := c.application(e.Before); application != "" {
+			return fmt.Sprintf("%s (%q)", c.name, application)
+		}
+		return c.name
+	}
+	return ""
+}
+
+// controller is a tool that reverts live Edits, with the marks that it leaves on an object.
 type controller struct {
 	name     string
 	keys     []string // keys of the labels or annotations by which the tool tracks an object; their value names the application
@@ -47,7 +77,7 @@ var controllers = []controller{
 }
 
 // application returns the name under which the tool tracks an object, or "".
-func (c *controller) application(o *object) string {
+func (c *controller) application(o *Object) string {
 	for _, key := range c.keys {
 		// The key is a label or an annotation. A tracking ID continues after the application's name and a colon.
 		if name, _, _ := strings.Cut(o.Labels[key]+o.Annotations[key], ":"); name != "" {
@@ -58,7 +88,7 @@ func (c *controller) application(o *object) string {
 }
 
 // fields returns the tool's entries in the managed fields of an object.
-func (c *controller) fields(o *object) []metav1.ManagedFieldsEntry {
+func (c *controller) fields(o *Object) []metav1.ManagedFieldsEntry {
 	isOthers := func(f metav1.ManagedFieldsEntry) bool { return !slices.Contains(c.managers, f.Manager) }
 	return slices.DeleteFunc(slices.Clone(o.ManagedFields), isOthers)
 }
@@ -68,46 +98,62 @@ func (c *controller) fields(o *object) []metav1.ManagedFieldsEntry {
 //
 // The tool leaves the labels and annotations alone that are not in its manifest. A spec counts as a whole, because managed
 // fields omit its empty lists.
-func (c *controller) reverts(e edit) bool {
-	o := e.before
+func (c *controller) reverts(e Edit) bool {
+	o, isPolicy := e.Before, e.Before.Kind != "Namespace"
 	fields, isTracked := c.fields(o), c.application(o) != ""
 	switch {
 	case !isTracked && len(fields) == 0, c.ignores != nil && c.ignores(o.Annotations):
 		return false
-	case e.isOfPolicy() && !changesOnlyMetadata(e), c.replaces != nil && c.replaces(o.Annotations):
+	case isPolicy && !changesOnlyMetadata(e), c.replaces != nil && c.replaces(o.Annotations):
 		return true
 	case !slices.ContainsFunc(fields, func(f metav1.ManagedFieldsEntry) bool { return f.FieldsV1 != nil }):
 		// Without managed fields, any key may be in the manifest. Helm's marks stay on a Namespace that it has only adopted.
-		return e.isOfPolicy() || isTracked && c.name != "Helm"
+		return isPolicy || isTracked && c.name != "Helm"
 	}
-	return slices.ContainsFunc(fields, func(f metav1.ManagedFieldsEntry) bool { return ownsChangedKey(f, e) })
+	return slices.ContainsFunc(fields, func(f metav1.ManagedFieldsEntry) bool { return OwnsChangedKey(f, e) })
 }
 
-func changesOnlyMetadata(e edit) bool {
-	return e.isUpdate() && reflect.DeepEqual(e.before.Spec, e.after.Spec) && !sameContent(e.before, e.after)
+func changesOnlyMetadata(e Edit) bool {
+	if e.After == nil || !reflect.DeepEqual(e.Before.Spec, e.After.Spec) {
+		return false
+	}
+	before, after := maps.Clone(e.Before.Annotations), maps.Clone(e.After.Annotations)
+	delete(before, LastApplied)
+	delete(after, LastApplied)
+	return !maps.Equal(before, after) || !maps.Equal(e.Before.Labels, e.After.Labels)
 }
 
-// ownsKey reports whether a field manager owns a label or an annotation.
-func ownsKey(f metav1.ManagedFieldsEntry, key string) bool {
+// OwnsKey reports whether a field manager owns a label or an annotation.
+func OwnsKey(f metav1.ManagedFieldsEntry, key string) bool {
 	return f.FieldsV1 != nil && bytes.Contains(f.FieldsV1.GetRawBytes(), []byte(`"f:`+key+`"`))
 }
 
-// ownsChangedKey reports whether the manifest of a field manager has a label or annotation that an edit changes.
-func ownsChangedKey(f metav1.ManagedFieldsEntry, e edit) bool {
+// OwnsChangedKey reports whether the manifest of a field manager has a label or annotation that an edit changes.
+func OwnsChangedKey(f metav1.ManagedFieldsEntry, e Edit) bool {
 	// A client-side apply records the manifest, which still has the keys that another client has overwritten since.
-	var recorded object
-	if ownsKey(f, lastApplied) {
-		_ = json.Unmarshal([]byte(e.before.Annotations[lastApplied]), &recorded) // without it, the managed fields decide
+	var recorded Object
+	if OwnsKey(f, LastApplied) {
+		_ = json.Unmarshal([]byte(e.Before.Annotations[LastApplied]), &recorded) // without it, the managed fields decide
 	}
 
 	changes := func(before, after, manifest map[string]string) bool {
 		keys := slices.AppendSeq(slices.Collect(maps.Keys(before)), maps.Keys(after))
-		return slices.ContainsFunc(keys, func(key string) bool { return before[key] != after[key] && (ownsKey(f, key) || manifest[key] != "") })
+		return slices.ContainsFunc(keys, func(key string) bool { return before[key] != after[key] && (OwnsKey(f, key) || manifest[key] != "") })
 	}
-	return changes(e.before.Labels, e.after.Labels, recorded.Labels) || changes(e.before.Annotations, e.after.Annotations, recorded.Annotations)
+	return changes(e.Before.Labels, e.After.Labels, recorded.Labels) || changes(e.Before.Annotations, e.After.Annotations, recorded.Annotations)
 }
 
-// isTracked reports whether any tool applies an object.
-func isTracked(o *object) bool {
+// IsTracked reports whether any tool applies an object.
+func IsTracked(o *Object) bool {
 	return slices.ContainsFunc(controllers, func(c controller) bool { return c.application(o) != "" || len(c.fields(o)) > 0 })
+}
+
+// Replacer returns the tool that is told to overwrite the whole object at its next sync, or "".
+func Replacer(o *Object) string {
+	for _, c := range controllers {
+		if c.replaces != nil && c.replaces(o.Annotations) {
+			return c.name
+		}
+	}
+	return ""
 }
