@@ -111,7 +111,7 @@ func (n *Node) connectChanges() {
 	})
 	n.Unprotected.Connect(unprotected.Hooks{
 		Alerts: n.Alerting.OfKind, CloseAlert: n.Alerting.Close, Synced: n.Kubernetes.Synced, Journal: n.Kubernetes.Journal,
-		Terminating: n.Kubernetes.Terminating, Controllers: n.Kubernetes.Controllers,
+		Terminating: n.Kubernetes.Terminating, Controllers: n.Kubernetes.Controllers, WithManagers: n.Kubernetes.WithManagers,
 		Changes: func(ctx context.Context) api.ObjectHistory {
 			h, _ := n.Query.ObjectHistory(ctx) // it logs a failure to read, and still returns the current changes
 			return h

@@ -5,8 +5,11 @@ import (
 	"maps"
 	"time"
 
+	"sigs.k8s.io/yaml"
+
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/gitops"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 )
 
@@ -16,8 +19,9 @@ const rereadEvery = time.Minute
 // reads has what recent checks have read for their advice.
 type reads struct {
 	until       time.Time
-	history     *api.ObjectHistory     // nil after any change
-	controllers map[string]controllers // by namespace
+	history     *api.ObjectHistory        // nil after any change
+	controllers map[string]controllers    // by namespace
+	managers    map[api.PolicyEdit]string // empty after any change
 }
 
 // controllers are those of a namespace.
@@ -28,7 +32,7 @@ type controllers struct {
 
 func (r *reads) expire(now time.Time) {
 	if !now.Before(r.until) {
-		*r = reads{until: now.Add(rereadEvery), controllers: map[string]controllers{}}
+		*r = reads{until: now.Add(rereadEvery), controllers: map[string]controllers{}, managers: map[api.PolicyEdit]string{}}
 	}
 }
 
@@ -60,4 +64,23 @@ func (l relabeler) controllersNear(ctx context.Context, x *identity.Workload) []
 	}
 	l.reads.controllers[x.Namespace] = read
 	return list
+}
+
+// managerOf returns the tool for whose sake undo would refuse to revert the edit of a policy, or "". current is its text.
+func (w *Watcher) managerOf(ctx context.Context, e api.PolicyEdit, current string) string {
+	w.reads.expire(w.env.Now())
+	if tool, isRead := w.reads.managers[e]; isRead {
+		return tool
+	}
+
+	undo := gitops.Edit{Before: &gitops.Object{}}
+	_ = yaml.Unmarshal([]byte(current), undo.Before) // the daemon has parsed both
+	_ = yaml.Unmarshal([]byte(e.Before), &undo.After)
+	if live, err := w.hooks.WithManagers(ctx, undo.Before); err == nil {
+		undo.Before = live
+	} else {
+		w.env.Log.Warn("policy not read, so only its labels and annotations show its manager", "policy", e.PolicyName, "err", err)
+	}
+	w.reads.managers[e] = undo.Manager()
+	return w.reads.managers[e]
 }

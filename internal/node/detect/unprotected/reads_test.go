@@ -11,6 +11,7 @@ import (
 func TestOpenAlertReadsOnceAMinute(t *testing.T) {
 	for command, happen := range map[string]func(*rig){
 		"patch deployment": func(r *rig) { r.rollOut(identity.Labels{"app": "redis"}) },
+		"policy history":   func(r *rig) { r.manager = "helm"; r.object("shop/db", "podSelector: {}, ingress: [{}]") },
 		"bulkhead undo":    func(r *rig) { r.object("shop/db", "") },
 	} {
 		t.Run(command, func(t *testing.T) {

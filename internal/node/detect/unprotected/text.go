@@ -47,7 +47,7 @@ func (w *Watcher) alertOf(ctx context.Context, s *state.State, e episode, group 
 		a.Details.AddAffected(storedNames(group)...)
 		mismatches := w.mismatches(s, group)
 		a.Reason = w.describeLoss(s, words, group, mismatches)
-		all := w.restoring(ctx, s, words, group)
+		all, managed := w.restoring(ctx, s, words, group)
 		list, label := all[:min(len(all), maxNamed)], "restore it: "
 		has := func(p advice.Purpose) bool {
 			return slices.ContainsFunc(list, func(x advice.Advice) bool { return x.Purpose == p })
@@ -62,15 +62,19 @@ func (w *Watcher) alertOf(ctx context.Context, s *state.State, e episode, group 
 				label = "restore the labels or the selectors in their source; to keep the new labels, write policies for them: "
 			}
 		}
+		if len(managed) > 0 {
+			label = count.List(managed, maxNamed) + ", so revert the commit in its source, or have that applied again if it is unchanged; " +
+				"to list the changes: "
+			if len(list) > 1 {
+				label = strings.TrimSuffix(label, ": ") + " and end the other losses: "
+			}
+		}
 		a.Advice = label + suggest(&a, list)
 		if len(list) < len(all) {
 			a.Advice += fmt.Sprintf("; these are the first %d of %d commands, and afterwards this alert lists the next", len(list), len(all))
 		}
 		if has(advice.Relabel) && slices.ContainsFunc(group, relabeler{w, s}.wouldBlock) {
 			a.Advice += "; if the mode does not return with the labels, this alert then suggests the command that sets it"
-		}
-		if has(advice.Undo) && slices.ContainsFunc(group, finding.followsEditOfPolicy) {
-			a.Advice += "; if the policy is applied from Git, add --out with its folder, and commit the files"
 		}
 		a.Advice += "; to accept the new state, acknowledge this alert"
 	}
@@ -181,15 +185,17 @@ func lossText(words directory.Words, f finding) string {
 	return strings.Join(texts, " and ")
 }
 
-// restoring returns the commands that end some losses. An undo also restores the rules, so it is preferred.
-func (w *Watcher) restoring(ctx context.Context, s *state.State, words directory.Words, group []finding) (list []advice.Advice) {
+// restoring returns the commands that end some losses. An undo also restores the rules, so it is preferred. If it would
+// be refused, managed has the reasons, and the losses with a cause get no remedy: a part of it could block calls.
+func (w *Watcher) restoring(ctx context.Context, s *state.State, words directory.Words, group []finding) (list []advice.Advice, managed []string) {
 	isSeen := func(f finding) bool { return w.env.Config.Kubernetes != nil && f.quarantine == "" && len(f.causes) > 0 }
 	seen := slices.DeleteFunc(slices.Clone(group), func(f finding) bool { return !isSeen(f) })
-	list = w.undoing(ctx, loss{s, seen})
-	if len(list) > maxNamed { // a part of them could restore an isolation without its permissions
+	if managed = w.managedCauses(ctx, loss{s, seen}); len(managed) > 0 {
+		list = append(list, advice.Inspecting("kubectl bulkhead policy history"))
+	} else if list = w.undoing(ctx, loss{s, seen}); len(list) > maxNamed { // a part of them could restore an isolation without its permissions
 		list = nil
 	}
-	canUndo := len(list) > 0
+	coversSeen := len(list) > 0
 
 	ctx, cancel := context.WithTimeout(ctx, journalWait)
 	defer cancel()
@@ -197,7 +203,7 @@ func (w *Watcher) restoring(ctx context.Context, s *state.State, words directory
 
 	var modes, policies []finding
 	for _, f := range group {
-		if canUndo && isSeen(f) {
+		if coversSeen && isSeen(f) {
 			continue
 		}
 		relabeling, needsMode := labels.advise(ctx, f)
@@ -230,7 +236,7 @@ func (w *Watcher) restoring(ctx context.Context, s *state.State, words directory
 	if len(policies) > 0 {
 		list = append(list, protecting(words, policies)...)
 	}
-	return list
+	return list, managed
 }
 
 // protecting returns the run of protect for some services.

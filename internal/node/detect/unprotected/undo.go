@@ -1,6 +1,7 @@
 package unprotected
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -10,6 +11,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/policyhistory"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
+	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/advice"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/policy"
@@ -144,11 +146,26 @@ func (e edits) overlaps(other edits) bool {
 		slices.ContainsFunc(e.modes, func(x api.ModeEdit) bool { return slices.Contains(other.modes, x) })
 }
 
-// followsEditOfPolicy reports whether a policy behind a finding was changed instead of deleted. Undo refuses to change it back if
-// a controller manages it.
-func (f finding) followsEditOfPolicy() bool {
-	isEdit := func(e api.PolicyEdit) bool { return !e.Removed && e.Before != "" }
-	return slices.ContainsFunc(f.causes, func(c cause) bool { return slices.ContainsFunc(c.policies, isEdit) })
+// managedCauses names the edited policies behind a loss that undo refuses to change, each with its manager. Undo does create a
+// deleted one again.
+func (w *Watcher) managedCauses(ctx context.Context, l loss) (list []string) {
+	ctx, cancel := context.WithTimeout(ctx, journalWait)
+	defer cancel()
+	for _, f := range l.findings {
+		for _, c := range f.causes {
+			for _, e := range c.policies {
+				key := policy.Key(e.PolicyName)
+				p := cmp.Or(l.state.Policies.Set.Find(key), l.state.Policies.Set.FindShadow(key))
+				if p == nil || !l.needsUndo(f) || policyhistory.SameVersion(p.Text, e.Before) {
+					continue
+				}
+				if tool := w.managerOf(ctx, e, p.Text); tool != "" {
+					list = append(list, key.String()+" is managed by "+tool)
+				}
+			}
+		}
+	}
+	return ordered.Union(list)
 }
 
 func (f finding) isCausedBy(e edits) bool {

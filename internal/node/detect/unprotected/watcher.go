@@ -22,6 +22,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/aligned"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/gitops"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/policyhistory"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/desired"
@@ -81,6 +82,8 @@ type Hooks struct {
 	Changes func(context.Context) api.ObjectHistory
 	// Controllers returns the Deployments and StatefulSets of a namespace.
 	Controllers func(ctx context.Context, namespace string) ([]state.Controller, error)
+	// WithManagers returns the current version of a policy, with its managed fields.
+	WithManagers func(context.Context, *gitops.Object) (*gitops.Object, error)
 	// Journal returns the plugin's entries in a namespace.
 	Journal func(ctx context.Context, namespace string) ([]policyhistory.Entry, error)
 }
@@ -229,6 +232,7 @@ func (w *Watcher) followQueue() (s *state.State, watches bool) {
 
 	if len(queue) > 0 {
 		w.reads.history = nil
+		clear(w.reads.managers)
 	}
 	if !w.load(s) {
 		return s, false

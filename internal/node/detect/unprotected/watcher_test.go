@@ -13,9 +13,12 @@ import (
 	"testing"
 	"time"
 
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
 	"github.com/bulkhead-firewall/bulkhead/alert"
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/gitops"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/policyhistory"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/node"
@@ -28,6 +31,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/health"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/ledger"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/policytext"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/advice"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -49,7 +53,8 @@ type rig struct {
 	ledger  *ledger.Ledger     // nil without a cluster
 
 	controllers []state.Controller
-	reads       int // of the controllers and the object history
+	manager     string // the field manager of all policies
+	reads       int    // of the controllers, the policies and the object history
 }
 
 func (r *rig) Peers() (alive, down []string)                               { return r.others, nil }
@@ -102,10 +107,11 @@ func (r *rig) start() {
 	r.watcher = unprotected.New(e, r.Desired)
 	r.watcher.Connect(unprotected.Hooks{
 		Alerts: func(alert.Kind) []alert.Alert { return r.alerts }, CloseAlert: r.ack, Synced: func() bool { return true },
-		Journal:     r.readJournal,
-		Controllers: r.readControllers,
-		Changes:     r.allChanges,
-		Terminating: func(w *identity.Workload) bool { return w.Namespace == r.deleted },
+		Journal:      r.readJournal,
+		Controllers:  r.readControllers,
+		Changes:      r.allChanges,
+		WithManagers: r.withManagers,
+		Terminating:  func(w *identity.Workload) bool { return w.Namespace == r.deleted },
 	})
 	r.watcher.Restore()
 }
@@ -113,6 +119,12 @@ func (r *rig) start() {
 func (r *rig) readControllers(context.Context, string) ([]state.Controller, error) {
 	r.reads++
 	return slices.Clone(r.controllers), nil
+}
+
+func (r *rig) withManagers(_ context.Context, o *gitops.Object) (*gitops.Object, error) {
+	r.reads++
+	o.ManagedFields = []metav1.ManagedFieldsEntry{{Manager: r.manager}}
+	return o, nil
 }
 
 func (r *rig) allChanges(context.Context) api.ObjectHistory {
@@ -457,20 +469,48 @@ func TestRuleThatAllowsEverything(t *testing.T) {
 }
 
 // Undo refuses to edit a policy that a controller manages, but creates one that it has deleted.
-func TestEditedPolicyIsRestoredInGit(t *testing.T) {
-	r := newRig(t, inKubernetes)
-	r.run("shop/db")
-	r.object("shop/db", "podSelector: {matchLabels: {app: db}}, policyTypes: [Ingress]")
-	r.label("shop", enforce)
-	r.expect()
+func TestManagedPolicyIsRestoredInItsSource(t *testing.T) {
+	const (
+		closed = "podSelector: {matchLabels: {app: db}}, policyTypes: [Ingress]"
+		typo   = "podSelector: {matchLabels: {app: bd}}, policyTypes: [Ingress]"
+		open   = closed + ", ingress: [{}]"
+		flux   = "kustomize-controller"
+		revert = " is managed by Flux, so revert the commit in its source"
+	)
+	for _, tt := range []struct {
+		name, manager string
+		happen        func(*rig)
+		want          string
+		purpose       advice.Purpose
+	}{
+		{"a mistyped selector", flux, func(r *rig) { r.object("shop/db", typo) }, "Policy shop/db" + revert, advice.Inspect},
+		{"a wider rule", flux, func(r *rig) { r.object("shop/db", open) }, "Policy shop/db" + revert, advice.Inspect},
+		{"a new policy", flux, func(r *rig) { r.object("shop/open", open) }, "Policy shop/open" + revert, advice.Inspect},
+		{"the commit has other edits", flux, func(r *rig) { r.object("shop/db", open); r.object("shop/more", typo) }, "db" + revert, advice.Inspect},
+		{"a deletion", flux, func(r *rig) { r.object("shop/db", "") }, "restore it: bulkhead undo 2; to accept", advice.Undo},
+		{"no manager", "kubectl", func(r *rig) { r.object("shop/db", typo) }, "restore it: bulkhead undo 2; to accept", advice.Undo},
+		{"the commit is reverted, and another loss remains", flux, func(r *rig) {
+			r.object("shop/db", typo)
+			r.pass(5 * time.Second)
+			r.label("shop", nil)
+			r.expect(revert)
+			r.object("shop/db", closed)
+		}, "restore it: bulkhead undo 3; to accept", advice.Undo},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			r := newRig(t, inKubernetes)
+			r.manager = tt.manager
+			r.run("shop/db")
+			r.object("shop/db", closed)
+			r.label("shop", enforce)
+			r.expect()
 
-	r.object("shop/db", "podSelector: {matchLabels: {app: other}}, policyTypes: [Ingress]")
-	r.expect("bulkhead undo 2; if the policy is applied from Git, add --out")
-	r.object("shop/db", "podSelector: {matchLabels: {app: db}}, policyTypes: [Ingress]")
-	r.expect()
-
-	r.object("shop/db", "")
-	r.expect("bulkhead undo 4; to accept")
+			tt.happen(r)
+			if list := r.expect(tt.want).Details.Advice; len(list) != 1 || list[0].Purpose != tt.purpose {
+				t.Errorf("got %+v, want one command with the purpose %s", list, tt.purpose)
+			}
+		})
+	}
 }
 
 func TestPluginDeclaresLoss(t *testing.T) {

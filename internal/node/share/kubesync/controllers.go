@@ -2,11 +2,16 @@ package kubesync
 
 import (
 	"context"
+	"fmt"
+	"path"
+	"slices"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/bulkhead-firewall/bulkhead/internal/model/gitops"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/restclient"
+	"github.com/bulkhead-firewall/bulkhead/kube/live"
 )
 
 // controllerObject has the relevant fields of a Deployment and of a StatefulSet.
@@ -42,4 +47,19 @@ func (k *API) Controllers(ctx context.Context, namespace string) (out []state.Co
 		}
 	}
 	return out, nil
+}
+
+// WithManagers reads a policy again, because the daemon's copy lacks the managed fields.
+func (k *API) WithManagers(ctx context.Context, known *gitops.Object) (out *gitops.Object, _ error) {
+	at := "/apis/" + known.APIVersion
+	if known.Namespace != "" {
+		at += "/namespaces/" + known.Namespace
+	}
+	kinds := live.Kinds()
+	i := slices.IndexFunc(kinds, func(kind live.Kind) bool { return kind.One() == known.Kind })
+	if i < 0 {
+		return nil, fmt.Errorf("kind %q is not a policy", known.Kind)
+	}
+	err := k.Client().Get(ctx, path.Join(at, string(kinds[i]), known.Name), &out)
+	return out, err
 }
