@@ -104,6 +104,7 @@ func TestAdviceRestoresLabels(t *testing.T) {
 		"a peer selects another one":   func(r *rig) { r.rollOut(identity.Labels{"app": "redis", "tier": "cache"}) },
 		"only the pod was changed":     func(r *rig) { r.setLabels(patched(r.db().Labels, identity.Labels{"app": "redis", "exempt": "true"})) },
 		"the pod has no controller":    func(r *rig) { r.controllers = nil; r.setLabels(identity.Labels{"app": "redis", "version": "2"}) },
+		"the pod was orphaned":         func(r *rig) { r.setLabels(patched(r.db().Labels, identity.Labels{"name": "", "app": ""})) },
 		"during a restart of a daemon": func(r *rig) { r.stop(); r.rollOut(identity.Labels{"app": "redis"}); r.start() },
 		"another namespace selects the new label": func(r *rig) {
 			r.object("ops/redis", "podSelector: {matchLabels: {app: redis}}, policyTypes: [Ingress]")
