@@ -200,9 +200,12 @@ func (l relabeler) command(ctx context.Context, x *identity.Workload, patch labe
 		c, found := l.controllerOf(ctx, x)
 		template := patch.applyTo(c.Labels)
 		switch {
-		case !found && l.isOrphan(ctx, x):
 		case !found:
 			return ""
+		case !selects(&c.Selector, x.Labels): // no template reaches an orphan
+			if x.Ownership == identity.ByOwner {
+				return ""
+			}
 		case !selects(&c.Selector, template): // a selector is immutable
 			return ""
 		case maps.Equal(template, c.Labels): // only the pod was changed
@@ -226,23 +229,14 @@ func (l relabeler) command(ctx context.Context, x *identity.Workload, patch labe
 	return strings.Join(words, " ")
 }
 
-// controllerOf finds the controller of a pod by its selector and its name, because the selectors of controllers can overlap.
+// controllerOf finds the controller that has created a pod, by its name. Selectors can overlap, and a changed pod may match
+// only that of another controller.
 func (l relabeler) controllerOf(ctx context.Context, x *identity.Workload) (best state.Controller, found bool) {
 	for _, c := range l.controllersNear(ctx, x) {
-		owns := isNamedAfter(x, c) && selects(&c.Selector, x.Labels)
-		if owns && len(c.Name) > len(best.Name) {
+		isNamed := c.Kind == restart.ControllerKind(x.Labels) && strings.HasPrefix(x.Name, c.Name+"-")
+		if isNamed && len(c.Name) > len(best.Name) {
 			best, found = c, true
 		}
 	}
 	return best, found
-}
-
-// isOrphan reports whether a pod that no controller selects was created by one. No template reaches it any longer.
-func (l relabeler) isOrphan(ctx context.Context, x *identity.Workload) bool {
-	isCreator := func(c state.Controller) bool { return isNamedAfter(x, c) }
-	return x.Ownership != identity.ByOwner && slices.ContainsFunc(l.controllersNear(ctx, x), isCreator)
-}
-
-func isNamedAfter(x *identity.Workload, c state.Controller) bool {
-	return c.Kind == restart.ControllerKind(x.Labels) && strings.HasPrefix(x.Name, c.Name+"-")
 }

@@ -106,6 +106,12 @@ func TestAdviceRestoresLabels(t *testing.T) {
 		"the pod has no controller":    func(r *rig) { r.controllers = nil; r.setLabels(identity.Labels{"app": "redis", "version": "2"}) },
 		"the pod was orphaned":         func(r *rig) { r.setLabels(patched(r.db().Labels, identity.Labels{"name": "", "app": ""})) },
 		"during a restart of a daemon": func(r *rig) { r.stop(); r.rollOut(identity.Labels{"app": "redis"}); r.start() },
+		"another controller with a similar name selects the orphan": func(r *rig) {
+			labels := identity.Labels{"tier": "data"}
+			other := state.Controller{Kind: "deployment", Name: "shop", Rolls: true, Selector: metav1.LabelSelector{MatchLabels: labels}, Labels: labels}
+			r.controllers = append(r.controllers, other)
+			r.setLabels(patched(r.db().Labels, identity.Labels{"name": "", "app": ""}))
+		},
 		"another namespace selects the new label": func(r *rig) {
 			r.object("ops/redis", "podSelector: {matchLabels: {app: redis}}, policyTypes: [Ingress]")
 			r.rollOut(identity.Labels{"app": "redis"})
