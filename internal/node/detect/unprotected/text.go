@@ -185,17 +185,22 @@ func lossText(words directory.Words, f finding) string {
 	return strings.Join(texts, " and ")
 }
 
-// restoring returns the commands that end some losses. An undo also restores the rules, so it is preferred. If it would
-// be refused, managed has the reasons, and the losses with a cause get no remedy: a part of it could block calls.
+// restoring returns the commands that end some losses. An undo also restores the rules, so it is preferred. If it would be
+// refused for a policy, managed has the reason. The losses with a cause in that namespace then get no remedy, because a part
+// of one could block calls.
 func (w *Watcher) restoring(ctx context.Context, s *state.State, words directory.Words, group []finding) (list []advice.Advice, managed []string) {
 	isSeen := func(f finding) bool { return w.env.Config.Kubernetes != nil && f.quarantine == "" && len(f.causes) > 0 }
 	seen := slices.DeleteFunc(slices.Clone(group), func(f finding) bool { return !isSeen(f) })
-	if managed = w.managedCauses(ctx, loss{s, seen}); len(managed) > 0 {
-		list = append(list, advice.Inspecting("kubectl bulkhead policy history"))
-	} else if list = w.undoing(ctx, loss{s, seen}); len(list) > maxNamed { // a part of them could restore an isolation without its permissions
+	managed, namespaces := w.managedCauses(ctx, loss{s, seen})
+	needsCommit := func(f finding) bool { return namespaces[f.Namespace] || namespaces[""] }
+	list = w.undoing(ctx, loss{s, slices.DeleteFunc(seen, needsCommit)})
+	if len(list) > maxNamed { // a part of them could restore an isolation without its permissions
 		list = nil
 	}
-	coversSeen := len(list) > 0
+	canUndo := len(list) > 0
+	if len(managed) > 0 {
+		list = slices.Insert(list, 0, advice.Inspecting("kubectl bulkhead policy history"))
+	}
 
 	ctx, cancel := context.WithTimeout(ctx, journalWait)
 	defer cancel()
@@ -203,7 +208,7 @@ func (w *Watcher) restoring(ctx context.Context, s *state.State, words directory
 
 	var modes, policies []finding
 	for _, f := range group {
-		if coversSeen && isSeen(f) {
+		if isSeen(f) && (canUndo || needsCommit(f)) {
 			continue
 		}
 		relabeling, needsMode := labels.advise(ctx, f)

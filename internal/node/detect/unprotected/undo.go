@@ -146,26 +146,38 @@ func (e edits) overlaps(other edits) bool {
 		slices.ContainsFunc(e.modes, func(x api.ModeEdit) bool { return slices.Contains(other.modes, x) })
 }
 
-// managedCauses names the edited policies behind a loss that undo refuses to change, each with its manager. Undo does create a
-// deleted one again.
-func (w *Watcher) managedCauses(ctx context.Context, l loss) (list []string) {
+// managedCauses names the edited policies behind a loss that undo refuses to change, each with its manager, and returns their
+// namespaces. Undo does create a deleted policy again.
+func (w *Watcher) managedCauses(ctx context.Context, l loss) (list []string, namespaces map[string]bool) {
 	ctx, cancel := context.WithTimeout(ctx, journalWait)
 	defer cancel()
-	for _, f := range l.findings {
+
+	// A cause has all edits that arrived together, also those of other teams. Many findings share it.
+	affected := map[api.PolicyEdit][]*identity.Workload{}
+	for _, f := range slices.DeleteFunc(slices.Clone(l.findings), func(f finding) bool { return !l.needsUndo(f) }) {
 		for _, c := range f.causes {
 			for _, e := range c.policies {
-				key := policy.Key(e.PolicyName)
-				p := cmp.Or(l.state.Policies.Set.Find(key), l.state.Policies.Set.FindShadow(key))
-				if p == nil || !l.needsUndo(f) || policyhistory.SameVersion(p.Text, e.Before) {
-					continue
-				}
-				if tool := w.managerOf(ctx, e, p.Text); tool != "" {
-					list = append(list, key.String()+" is managed by "+tool)
-				}
+				affected[e] = append(affected[e], f.workloads...)
 			}
 		}
 	}
-	return ordered.Union(list)
+
+	namespaces = map[string]bool{}
+	for e, workloads := range affected {
+		key, name := policy.Key(e.PolicyName), api.PolicyText{PolicyName: e.PolicyName}
+		p := cmp.Or(l.state.Policies.Set.Find(key), l.state.Policies.Set.FindShadow(key))
+		if p == nil || policyhistory.SameVersion(p.Text, e.Before) {
+			continue
+		}
+		before, after := setOf(name, e.Before), setOf(name, p.Text)
+		if !slices.ContainsFunc(workloads, func(x *identity.Workload) bool { return len(before.Applying(x))+len(after.Applying(x)) > 0 }) {
+			continue
+		}
+		if tool := w.managerOf(ctx, e, p.Text); tool != "" {
+			list, namespaces[e.Namespace] = append(list, key.String()+" is managed by "+tool), true
+		}
+	}
+	return ordered.Union(list), namespaces
 }
 
 func (f finding) isCausedBy(e edits) bool {

@@ -243,18 +243,27 @@ func (r *rig) label(namespace string, modes map[string]string) {
 }
 
 // object writes a Policy, named namespace/name, or deletes it if it has no spec.
-func (r *rig) object(name, spec string) {
-	namespace, name, _ := strings.Cut(name, "/")
-	text := fmt.Sprintf("{apiVersion: bulkhead.dev/v1alpha1, kind: Policy, metadata: {name: %s, namespace: %s}, spec: {%s}}", name, namespace, spec)
+func (r *rig) object(name, spec string) { r.objects(map[string]string{name: spec}) }
+
+// objects writes several policies in one step of the desired state.
+func (r *rig) objects(specs map[string]string) {
 	r.mirror(func(p *desired.Plan) {
-		ref := state.PolicyRef{Key: policy.Key{Kind: policy.KindPolicy, Namespace: namespace, Name: name}}
-		if delete(p.Wanted, ref); spec != "" {
-			parsed, err := policytext.Parse(text)
-			r.check(err)
-			parsed.Text = text
-			p.Wanted[ref] = state.Policy{Policy: *parsed, From: state.SourceKubernetes, Applied: p.At}
+		for name, spec := range specs {
+			r.planObject(p, name, spec)
 		}
 	})
+}
+
+func (r *rig) planObject(p *desired.Plan, name, spec string) {
+	namespace, name, _ := strings.Cut(name, "/")
+	text := fmt.Sprintf("{apiVersion: bulkhead.dev/v1alpha1, kind: Policy, metadata: {name: %s, namespace: %s}, spec: {%s}}", name, namespace, spec)
+	ref := state.PolicyRef{Key: policy.Key{Kind: policy.KindPolicy, Namespace: namespace, Name: name}}
+	if delete(p.Wanted, ref); spec != "" {
+		parsed, err := policytext.Parse(text)
+		r.check(err)
+		parsed.Text = text
+		p.Wanted[ref] = state.Policy{Policy: *parsed, From: state.SourceKubernetes, Applied: p.At}
+	}
 }
 
 const (
@@ -509,6 +518,27 @@ func TestManagedPolicyIsRestoredInItsSource(t *testing.T) {
 			if list := r.expect(tt.want).Details.Advice; len(list) != 1 || list[0].Purpose != tt.purpose {
 				t.Errorf("got %+v, want one command with the purpose %s", list, tt.purpose)
 			}
+		})
+	}
+}
+
+func TestManagedPolicyKeepsTheRemediesOfOtherNamespaces(t *testing.T) {
+	const closed = "podSelector: {matchLabels: {app: db}}, policyTypes: [Ingress]"
+	for name, tt := range map[string]struct{ edit, want string }{
+		"its edit takes nothing": {closed + ", ingress: [{from: [{podSelector: {}}]}]", "restore it: bulkhead undo 2 -n shop;"},
+		"its edit is a loss too": {closed + ", ingress: [{}]", "other losses: kubectl bulkhead policy history && bulkhead undo 2 -n shop;"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newRig(t, inKubernetes)
+			r.manager = "helm"
+			r.run("shop/db ops/db")
+			r.objects(map[string]string{"shop/db": closed, "ops/db": closed})
+			r.label("shop", enforce)
+			r.label("ops", enforce)
+			r.expect()
+
+			r.objects(map[string]string{"shop/db": "", "ops/db": tt.edit})
+			r.expect(tt.want)
 		})
 	}
 }
