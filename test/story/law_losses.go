@@ -12,7 +12,7 @@ import (
 
 func init() {
 	// Another tool removes a part of a project's protection in Kubernetes, and the user follows the alert.
-	actions["lose"] = &action{name: "lose", args: "PROJECT label|annotation|policy|namespace|pod-label", take: (*player).lose}
+	actions["lose"] = &action{name: "lose", args: "PROJECT label|annotation|policy|namespace|pod-label|commit", take: (*player).lose}
 }
 
 // losses sometimes draws removals of protection. It has dice of its own, so that it changes no other draw.
@@ -30,8 +30,8 @@ func (g *generator) losses(d dice) []string {
 
 // A lossAlert is an open alert of the kind unprotected.
 type lossAlert struct {
-	Reason, Severity string
-	Details          struct {
+	Reason, Severity, Advice string
+	Details                  struct {
 		Acked  string
 		Advice []advice
 	}
@@ -74,11 +74,17 @@ func (p *player) lose(args []string) {
 	var remedies []*command
 	t := p.turn("lose", func(t *turn) {
 		t.rewrites = true
-		c.removeProtection(args[0], args[1])
+		revert := func() {}
+		if args[1] == "commit" {
+			revert = c.commitWrongSelectors(args[0])
+		} else {
+			c.removeProtection(args[0], args[1])
+		}
 		p.settle()
 		during := p.observe(t.before)
 		opened = filter(t.before.changed(during), func(x call) bool { return t.before.verdicts[x].passes == no && during.verdicts[x].passes == yes })
 		if len(opened) == 0 {
+			revert()
 			if args[1] == "pod-label" { // no advice will restore it, and later steps rely on the labels that they deploy
 				c.labelFirstDeployment(args[0], "")
 			}
@@ -86,6 +92,9 @@ func (p *player) lose(args []string) {
 		}
 
 		poll(patience, func() bool { alerts = p.terminal.highLossAlerts(); return len(alerts) > 0 })
+		if len(alerts) == 1 && strings.Contains(alerts[0].Advice, "is managed by Helm") {
+			revert()
+		}
 		remedies = p.followLossAdvice(c, alerts)
 
 		// If the mode would have blocked pods with the wrong labels, the alert suggests it once they have the right ones.
@@ -125,7 +134,11 @@ func (p *player) followLossAdvice(c *cluster, alerts []lossAlert) (remedies []*c
 				c.patchAsAdvised(x.Command)
 				continue
 			}
-			remedies = append(remedies, p.executeNoted(append(argumentsOf(x.Command), "--yes")...))
+			arguments := argumentsOf(x.Command)
+			if x.Purpose != "inspect" {
+				arguments = append(arguments, "--yes")
+			}
+			remedies = append(remedies, p.executeNoted(arguments...))
 		}
 	}
 	return remedies
@@ -155,6 +168,22 @@ func (c *cluster) removeProtection(project, what string) {
 		maps.DeleteFunc(values, func(key string, _ any) bool { return strings.Contains(key, "bulkhead.dev/") })
 	}
 	must(c.api.do(http.MethodPut, pathOf(o), o, nil))
+}
+
+// commitWrongSelectors lets Helm adopt the policies of a project and mistype their selectors. revert restores the objects.
+func (c *cluster) commitWrongSelectors(project string) (revert func()) {
+	commit := func(release, typo any) {
+		for _, kind := range policyTypes {
+			for _, o := range filter(c.api.list(kind[0], kind[1]), func(o object) bool { return metadataOf(o)["namespace"] == project }) {
+				c.api.mergePatch(o, toJSON(object{
+					"metadata": object{"annotations": object{"meta.helm.sh/release-name": release}},
+					"spec":     object{"podSelector": object{"matchLabels": object{"typo": typo}}},
+				}))
+			}
+		}
+	}
+	commit(project, "true")
+	return func() { commit(nil, nil) }
 }
 
 // labelFirstDeployment rolls out the first Deployment of a project with a suffix to its label app, which policies select.
