@@ -93,7 +93,7 @@ func (p *player) decisions(addsSecondNode bool) decisions {
 	}
 
 	protect := []string{"protect", "--dry-run", "--accept", risks, "-n", projects[0]}
-	plan := func(c *command) string { return planOf(c, addsSecondNode) }
+	plan := func(c *command) string { return p.planOf(c, addsSecondNode) }
 	run("protect", plan, protect...)
 	run("protect --lookups", plan, append(protect, "--lookups")...)
 	if !p.team {
@@ -104,7 +104,7 @@ func (p *player) decisions(addsSecondNode bool) decisions {
 }
 
 // planOf returns what a run of protect would do and ask.
-func planOf(c *command, addsSecondNode bool) string {
+func (p *player) planOf(c *command, addsSecondNode bool) string {
 	lines := []string{fmt.Sprint("exit code ", c.code, ", done ", c.Done)}
 	for _, s := range c.Steps {
 		// The second node of a cluster is the first to which a new policy can close a service.
@@ -115,8 +115,20 @@ func planOf(c *command, addsSecondNode bool) string {
 	for _, q := range c.Questions {
 		lines = append(lines, "question "+q.ID)
 	}
+
+	// While a Service has no pods, calls to it have its name. A denied call in flight is then listed under both names.
+	denials := map[string]bool{}
 	for _, e := range c.Denials {
-		lines = append(lines, fmt.Sprint("denial ", e.Client, " ", e.Server, " ", e.Protocol, " ", e.Port))
+		denials[fmt.Sprint("denial ", e.Client, " ", e.Server, " ", e.Protocol, " ", e.Port)] = true
+	}
+	for _, e := range c.Denials {
+		line := func(server string) string {
+			return fmt.Sprint("denial ", e.Client, " ", server, " ", e.Protocol, " ", e.Port)
+		}
+		backend := find(p.services, func(s *service) bool { return s.clusterIP.IsValid() && s.project+"/"+s.serviceName() == e.Server })
+		if backend == nil || !denials[line(backend.id)] {
+			lines = append(lines, line(e.Server))
+		}
 	}
 	slices.Sort(lines)
 	return strings.Join(lines, "\n")

@@ -35,7 +35,7 @@ func (c *cniHost) expose(p *pod) {
 	}
 	if s.exposed && !s.clusterIP.IsValid() {
 		s.clusterIP, s.firstBackend = netip.MustParseAddr(fmt.Sprintf(f.services, p.serial)), p
-		put(fmt.Sprint("balancer", p.serial), s.clusterIP.String(), object{"name": "web", "port": webPort},
+		put(s.serviceName(), s.clusterIP.String(), object{"name": "web", "port": webPort},
 			object{"name": "data", "port": dataPort}, object{"name": "echo", "protocol": "UDP", "port": echoPort})
 	}
 	if s.forwarded && c.w.kubernetes && !s.entry.IsValid() {
@@ -43,6 +43,9 @@ func (c *cniHost) expose(p *pod) {
 		put(fmt.Sprint("entry", p.serial), s.entry.Addr().String(), object{"port": webPort, "nodePort": s.entry.Port()})
 	}
 }
+
+// serviceName returns the name of the Service of an exposed service.
+func (s *service) serviceName() string { return fmt.Sprint("balancer", s.firstBackend.serial) }
 
 // isReachedByService reports whether a call to a service also goes through its Service. Datagrams do so only while that
 // has its first backend: unlike kube-proxy, the story does not delete the translations that lead to a former one.

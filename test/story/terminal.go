@@ -102,7 +102,7 @@ func (p *player) attend(args []string) {
 	p.checkLaw(6, func(k *checker) {
 		patches := filter(script.Steps, k.isOnlyPatch)
 		k.require(t, "asks-in-vain", strings.Count(t.command.stdout, "[y/N") <= len(patches), "the user has confirmed a change, and nothing has changed")
-		k.require(t, "terminal-ends-early", len(script.Steps) == len(patches), "the terminal is done, but a script would go on:\n%s", planOf(script, false))
+		k.require(t, "terminal-ends-early", len(script.Steps) == len(patches), "the terminal is done, but a script would go on:\n%s", p.planOf(script, false))
 	})
 }
 
