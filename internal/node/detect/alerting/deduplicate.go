@@ -45,7 +45,7 @@ func (am *Manager) Report(c alert.Case, conn policy.Connection) {
 	}
 	if c.SharedWith == "" && (c.Record.Event == flow.Denied || c.Record.Event == flow.NewConnection) {
 		if change := am.causeOf(&c, conn); change != nil {
-			c.Until = change.until()
+			c.Until = am.advisable(change).until()
 			c.Change = change.name
 		}
 	}

@@ -5,9 +5,11 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/alert"
+	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/gossip"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
@@ -30,6 +32,8 @@ const (
 	changeRemembered = 25 * time.Hour
 	// maxChanges limits the remembered changes, each of which keeps a set of policies in memory.
 	maxChanges = 4
+	// refusalKept is how long a refused undo is not tried again. A refusal can end without a new generation, as by a confirmation.
+	refusalKept = time.Second
 )
 
 // lastChange is a recent change of policies or modes, which alerts name as the cause of new denials.
@@ -42,6 +46,14 @@ type lastChange struct {
 	undo           string                 // how to undo the change on this node, starting with a separator; empty if no command can
 	number         uint64                 // that "bulkhead undo" takes on this node; 0 if undo has none
 	alertIDs       func() map[string]bool // returns the IDs of all alerts; the first call's result is cached
+	tried          *atomic.Pointer[triedUndo]
+}
+
+// triedUndo is the result of a dry run, which is too slow to repeat for each denied connection.
+type triedUndo struct {
+	generation uint64
+	at         time.Time
+	works      bool
 }
 
 // RememberChange records a plan that has just become current.
@@ -56,6 +68,7 @@ func (am *Manager) RememberChange(p *desired.Plan) {
 		modesBefore:    p.ModesBefore,
 		began:          now,
 		alertIDs:       sync.OnceValue(am.alertIDs),
+		tried:          new(atomic.Pointer[triedUndo]),
 	}
 	c.objects, c.name, c.undo = am.describeChange(p, now)
 	if g := p.Change.Generation; g != nil && c.undo != "" {
@@ -106,6 +119,23 @@ func replicatedName(node string, written gossip.Timestamp) string {
 	const counterMask = 1<<16 - 1 // counts the writes of one millisecond
 	at := written.Time().Add(time.Duration(written & counterMask))
 	return fmt.Sprintf("a change made on %s, %s", node, at.Local().Format("Jan _2 15:04:05.999999999"))
+}
+
+// advisable returns a change as alerts may name it now, which is without its undo if that command would refuse.
+func (am *Manager) advisable(c *lastChange) *lastChange {
+	if c.number == 0 {
+		return c
+	}
+	t, current := c.tried.Load(), am.desired.Snapshot().Generation
+	if t == nil || t.generation != current || !t.works && am.now().Sub(t.at) >= refusalKept {
+		_, err := am.desired.DryRun(api.ApplyRequest{Do: api.DoUndo, Change: c.number}, "")
+		t = &triedUndo{generation: current, at: am.now(), works: err == nil}
+		c.tried.Store(t)
+	}
+	if !t.works {
+		return &lastChange{name: c.name}
+	}
+	return c
 }
 
 // until returns the text of [alert.Edge.Until].

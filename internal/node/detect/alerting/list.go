@@ -11,8 +11,10 @@ import (
 // alertsOf lists the newest alerts of a kind. An empty kind matches all, and a zero limit means no limit.
 func (am *Manager) alertsOf(kind string, limit int) []alert.Alert {
 	untilByChange := map[string]string{}
-	changes := am.recentChanges()
-	for _, c := range changes {
+	var changes []*lastChange
+	for _, c := range am.recentChanges() {
+		c = am.advisable(c)
+		changes = append(changes, c)
 		untilByChange[c.name] = c.until()
 	}
 	list := am.alerts.List.ListOfKind(alert.Kind(kind), untilByChange)

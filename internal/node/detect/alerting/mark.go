@@ -121,8 +121,8 @@ func isOpenEmergency(a alert.Alert) bool {
 	return a.Kind == alert.Emergency && a.Details.Acked.IsZero()
 }
 
-// OfKind returns the retained alerts of all nodes that have a kind.
-func (am *Manager) OfKind(kind alert.Kind) []alert.Alert { return am.alertsOf(string(kind), 0) }
+// OfKind returns the retained alerts of all nodes that have a kind, without the advice that only this node can give.
+func (am *Manager) OfKind(kind alert.Kind) []alert.Alert { return am.alerts.List.ListOfKind(kind, nil) }
 
 // Close acknowledges an alert whose cause has ended, and notifies the sinks that follow such changes. An alert
 // with a quarantine stays open.

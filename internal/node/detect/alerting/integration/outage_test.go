@@ -90,6 +90,68 @@ func TestOutageAfterFurtherChanges(t *testing.T) {
 	}
 }
 
+// TestOutageAdvisesOnlyWorkingUndo verifies that an alert names an undo only while that command accepts it.
+func TestOutageAdvisesOnlyWorkingUndo(t *testing.T) {
+	for _, steps := range []string{"call conflict revert", "conflict call revert", "call pending confirm"} {
+		t.Run(steps, func(t *testing.T) {
+			now := time.Now()
+			n := nodetest.New(t, t.TempDir(), &now)
+			n.Alerts.List.Now = func() time.Time { return now }
+			n.Health.SetUnready("")
+			r := flow.Record{Time: now, Workload: "web-1", Event: flow.NewConnection, Direction: policy.Egress, Verdict: policy.Allow, Count: 1,
+				Client: netip.MustParseAddr("10.88.0.2"), Server: netip.MustParseAddr("198.51.100.7"), Protocol: identity.TCP, Port: 443}
+			n.Observer.HandleRecord("web-1", r)
+			isolate := func(name, types string) []api.File {
+				return []api.File{{Name: name + ".yaml", Data: "{apiVersion: bulkhead.dev/v1alpha1, kind: Policy, metadata: {name: " + name +
+					", namespace: shop}, spec: {podSelector: {}, policyTypes: [" + types + "]}}"}}
+			}
+			requests := map[string]api.ApplyRequest{
+				"cut":      {Mode: "enforce", Files: isolate("web", "Egress")},
+				"conflict": {Files: isolate("web", "Ingress, Egress")},
+				"revert":   {Do: api.DoUndo, Change: 2},
+				"pending":  {Files: isolate("other", "Ingress"), ConfirmWithin: "1h"},
+			}
+
+			works, called := true, false
+			for step := range strings.FieldsSeq("cut " + steps) {
+				now = now.Add(time.Minute)
+				var err error
+				switch step {
+				case "call":
+					r.Time, r.Event, r.Verdict, called = now, flow.Denied, policy.Deny, true
+					n.Observer.HandleRecord("web-1", r)
+					sentences(n, &now)
+					if sent := n.Alerts.List.List()[0].Advice; strings.Contains(sent, "undo 1") != works {
+						t.Errorf("the undo works: %t; the notification advises %q", works, sent)
+					}
+				case "confirm":
+					_, err = n.Desired.Confirm(t.Context(), api.ConfirmRequest{})
+					works = true
+				default:
+					_, err = n.Query.Apply(t.Context(), requests[step])
+					works = step == "cut" || step == "revert"
+				}
+				if err != nil {
+					t.Fatal(step, err)
+				}
+				if !called {
+					continue
+				}
+
+				list, err := n.Alerting.Alerts(t.Context(), string(alert.DeniedBy), 0)
+				if err != nil || len(list) != 1 {
+					t.Fatalf("after %s: alerts %s, %v", step, list, err)
+				}
+				text := string(list[0])
+				if strings.Contains(text, "undo 1") != works || strings.Contains(text, `"purpose":"undo"`) != works ||
+					!strings.Contains(text, "passed until change 1") {
+					t.Errorf("after %s, the undo works: %t; got %s", step, works, text)
+				}
+			}
+		})
+	}
+}
+
 // TestOutageWithinOneChange verifies that an alert names the change in the Kubernetes API that cut an edge, whichever
 // changes preceded it within the period in which they count as one.
 func TestOutageWithinOneChange(t *testing.T) {
