@@ -198,3 +198,36 @@ func TestAnswerOfNetworksWaitsOnlyForWiderRules(t *testing.T) {
 		s.protect("", narrowDB+","+published+"="+network, "try narrower policies", want)
 	}
 }
+
+// A service without calls gets no generated policy, so the answer narrow could not isolate its ingress.
+func TestOpenDirectionIsAskedAboutOnlyIfItCanBeIsolated(t *testing.T) {
+	const question = "No policy restricts the calls to shop/db"
+	start := func(t *testing.T, rules string) *scene {
+		s := newScene(t, "shop/db")
+		s.apply("enforce", nativePolicy("db", selectsDB+", policyTypes: [Egress]"+rules))
+		return s
+	}
+
+	t.Run("until the first call", func(t *testing.T) {
+		s := start(t, "")
+		s.protect("narrow\n", "", "Still open: all calls to shop/db", "!Type narrow", "!no effect")
+		s.protect("", "--yes -o json", "!wide:shop/db")
+		s.start("shop/api")
+		s.dial(apiCall)
+		s.protect("", "--dry-run", question)
+	})
+	t.Run("beside a wide rule", func(t *testing.T) {
+		start(t, ", egress: [{}]").protect("", "--yes", "Narrow it?", "!"+question)
+	})
+	t.Run("closed instead", func(t *testing.T) {
+		s := start(t, "")
+		s.protect("", "--yes --close", "Done.")
+		s.start("shop/api")
+		s.expect(false, apiCall)
+	})
+	t.Run("answered by a script", func(t *testing.T) {
+		s := start(t, "")
+		s.protect("", narrowDB, "has no effect", "!"+finished)
+		s.protect("", "--yes --answer wide:shop/db=keep", "save your answers")
+	})
+}

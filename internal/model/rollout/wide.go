@@ -29,7 +29,7 @@ type excessQuestion struct {
 }
 
 // findWide returns the questions about the excess of the run's services, and notes the policies that it cannot change.
-func (r *Run) findWide(plan *Plan) (out []*excessQuestion) {
+func (r *Run) findWide(ctx context.Context, plan *Plan) (out []*excessQuestion, err error) {
 	own := map[string][]api.PolicyExcess{}
 	for _, x := range r.exposure.Policies {
 		x.Parts = slices.DeleteFunc(slices.Clone(x.Parts), func(p api.ExcessPart) bool { return !p.Wide })
@@ -62,6 +62,11 @@ func (r *Run) findWide(plan *Plan) (out []*excessQuestion) {
 		}
 		id := exposure.ServiceQuestion(s.Name)
 		kept := r.Facts.answers[id] == exposure.Keep && r.Opts.Answers[id] != narrowChoice
+		if r.allAnswers()[id] == "" { // an answer that was given anyway is recorded, or reported to have no effect
+			if w.open, err = r.isolable(ctx, s.Name, w.open); err != nil {
+				return nil, err
+			}
+		}
 		// A rule for a single peer without traffic raises no question, but the user may still decide to keep it.
 		hasExcess := r.exposures[s.Name] != nil && r.exposures[s.Name].Excess > 0 && len(r.Facts.Own(s.Name)) > 0
 		if !kept && (len(w.policies)+len(w.open) > 0 || (hasExcess && r.Opts.Answers[id] == exposure.Keep)) {
@@ -69,7 +74,24 @@ func (r *Run) findWide(plan *Plan) (out []*excessQuestion) {
 			out = append(out, w)
 		}
 	}
-	return out
+	return out, nil
+}
+
+// isolable returns those open directions of a service that the answer narrow can isolate. The generator leaves a direction
+// open if it lacks the evidence, as for a service without any calls. The answer to a required question may supply that.
+func (r *Run) isolable(ctx context.Context, service string, open []policy.Direction) ([]policy.Direction, error) {
+	if len(open) == 0 {
+		return nil, nil
+	}
+	if required, err := r.raiseAll(ctx, &Plan{}, service); err != nil || len(required) > 0 {
+		return open, err
+	}
+	docs, err := r.generate(ctx, service)
+	if len(docs) == 0 {
+		return nil, err
+	}
+	generated := ParseOne(docs[0].Text)
+	return slices.DeleteFunc(open, func(d policy.Direction) bool { return !generated.Isolates(d) }), nil
 }
 
 // waitingJobs returns the services of the run that a policy selects although they do not run. Like the others, they need
@@ -87,7 +109,11 @@ func (r *Run) waitingJobs(p *ActivePolicy) (out []string) {
 // questions wait, and an answer that contradicts the shadows deletes them.
 func (r *Run) decideWide(ctx context.Context, plan *Plan) (questions []api.Question, err error) {
 	r.narrowings = r.findNarrowShadows()
-	for _, w := range r.findWide(plan) {
+	found, err := r.findWide(ctx, plan)
+	if err != nil {
+		return nil, err
+	}
+	for _, w := range found {
 		questions = append(questions, w.Question)
 		if r.waitsForShadows(plan, w) {
 			continue

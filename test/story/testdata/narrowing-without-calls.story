@@ -1,4 +1,4 @@
-# shop/db has made no call, so nothing can be generated for its egress, and protect says so.
+# shop/db has made no call, so nothing can be generated for its egress, and protect does not ask about it.
 platform cni
 deploy shop/db tier=data
 policy tier shop 108
