@@ -104,7 +104,7 @@ type consequence struct {
 
 type question struct {
 	ID, Service, Answer string
-	Ports               string
+	Ports, Text         string
 	Required            bool
 	Choices             []choice
 }

@@ -449,4 +449,32 @@ var correctionsOfV09 = []*correction{
 		since: "v0.9.0", commands: "failure policy `auto`",
 		result: "While nothing is enforced, containers also start without the daemon after a quiet host has rebooted.",
 	},
+	{
+		since: "v0.9.0", commands: "`protect`",
+		result: "It no longer asks the question `wide` about an open direction that `narrow` cannot restrict, such as that of a service without calls. " +
+			"An answer in `--answer` has the same result as before.",
+		leaves:   otherPolicies, // without the answer keep; if narrow had an effect, the verdicts differ
+		explains: difference.omitsOpenDirection,
+	},
+}
+
+// omitsOpenDirection reports whether protect lacks questions that were only about open directions, or the run that
+// answered them without narrowing anything.
+func (d difference) omitsOpenDirection() bool {
+	if !d.in("protect") || d.current.command == nil {
+		return false
+	}
+	omitted := filter(d.previous.Questions, func(q question) bool {
+		return !slices.ContainsFunc(d.current.Questions, func(asked question) bool { return asked.ID == q.ID })
+	})
+	isOther := func(q question) bool { return !strings.HasPrefix(q.Text, "No policy restricts the calls ") }
+	if len(omitted) == 0 || slices.ContainsFunc(omitted, isOther) {
+		return false
+	}
+
+	if d.subject == ofCommands {
+		return len(d.previous.servicesOf("try-narrow", "narrow")) == 0
+	}
+	isAnswered := slices.ContainsFunc(omitted, func(q question) bool { return q.Answer != "" })
+	return (d.subject == ".questions" || d.subject == ".questions[]") && d.got == nil && !isAnswered
 }
