@@ -449,4 +449,13 @@ var correctionsOfV09 = []*correction{
 		since: "v0.9.0", commands: "failure policy `auto`",
 		result: "While nothing is enforced, containers also start without the daemon after a quiet host has rebooted.",
 	},
+	{
+		since: "v0.9.0", commands: "`protect`, `review`",
+		result: "After you deny a DNS name, a learned call to its alias, its target or its address is [held](../reference/learning.md#held-calls), " +
+			"and `protect` waits for your decision. It used to get a rule, which allowed the denied call too.",
+		leaves: otherVerdicts,
+		explains: func(d difference) bool {
+			return d.in("protect", "review") && strings.Contains(d.current.stdout, "a rule for it would also allow the denied call to ")
+		},
+	},
 }

@@ -128,12 +128,16 @@ func (ob *Observer) updateHolds() (newlyHeld []flow.Edge, probes []flow.Probe) {
 	holds, probes := flow.Holds(edges, view)
 	for i := range edges {
 		e := &edges[i]
+		if strings.HasPrefix(holds[e.Key].Reason, reasonRefusedHost) {
+			delete(holds, e.Key) // it lasts only as long as the refusal
+		}
 		if _, held := holds[e.Key]; held && e.Requested() && ob.hasRule(view, e) {
 			delete(holds, e.Key) // adding a rule for an edge that policy denied counts as accepting it
 		}
 		ob.holdUndone(holds, view, e)
 		ob.followAcknowledgement(e)
 	}
+	ob.holdRefusedHosts(holds, view, edges)
 	newlyHeld = ob.SetHolds(edges, holds)
 	masked := make(map[flow.Key]string, len(holds))
 	for i := range edges {
