@@ -130,10 +130,6 @@ func (n *Node) create(e env.Env) {
 	n.Cluster = cluster.New(e, n.Alerts, n.Desired, n.Setup, n.Dataplane, n.Observer, n.Kubernetes, n.Inventory)
 
 	// These serve and publish the state of the others.
-	n.Publisher = publish.New(publish.Options{
-		Env: e, Pipeline: n.Alerts, Desired: n.Desired, Observer: n.Observer, Kubernetes: n.Kubernetes, Cluster: n.Cluster,
-		Inventory: n.Inventory,
-	})
 	n.Tracing = tracing.New(e, n.Desired, n.Dataplane)
 	n.Export = export.New(e, n.History)
 	n.HTTP = httpserve.New(e, n.Metrics, n.Dataplane)
@@ -142,6 +138,10 @@ func (n *Node) create(e env.Env) {
 		Shadows: n.Shadows, Alerting: n.Alerting, Kubernetes: n.Kubernetes, Cluster: n.Cluster, HTTP: n.HTTP, Protection: n.Protection,
 		Inventory: n.Inventory, History: n.History, Outage: n.Outage,
 		RemovedNodes: n.RemovedNodes, HistoryStore: historystore.New(e), Host: n.Host,
+	})
+	n.Publisher = publish.New(publish.Options{
+		Env: e, Pipeline: n.Alerts, Desired: n.Desired, Observer: n.Observer, Kubernetes: n.Kubernetes, Cluster: n.Cluster,
+		Inventory: n.Inventory, LookedUp: n.Query.LookedUp,
 	})
 	n.PolicyStatus = policystatus.New(e, n.Desired, n.Protection, n.Shadows, n.Kubernetes)
 	n.Webhook = webhook.New(e, n.Desired, n.Kubernetes, n.HTTP, n.Query)

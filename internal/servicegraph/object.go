@@ -75,6 +75,7 @@ type Graph struct {
 	Heartbeat string      `json:"heartbeat"` // namespace/name of the Lease
 
 	Edges    []Edge                 `json:"edges,omitempty"`
+	LookedUp []string               `json:"lookedUp,omitempty"` // the outside names that it has looked up, sorted; from v0.9.0
 	Alerts   []alert.Alert          `json:"alerts,omitempty"`
 	Services []Service              `json:"services,omitempty"` // the service itself, its release tracks and its peers
 	Fronts   []identity.KubeService `json:"fronts,omitempty"`   // Kubernetes Services that select them or were called

@@ -34,6 +34,7 @@ type namespace struct {
 	published map[flow.Key]*servicegraph.Edge
 	edges     []flow.Edge // sorted
 	unseen    []declared.Dependency
+	lookedUp  map[string][]string // by namespace/name of the service
 	alerts    []alert.Alert
 
 	policies []policy.Policy
@@ -49,9 +50,11 @@ func newNamespace(name string, graphs []*servicegraph.Graph, now time.Time) *nam
 		services:  map[identity.Service]*servicegraph.Service{},
 		observers: map[string]bool{},
 		published: map[flow.Key]*servicegraph.Edge{},
+		lookedUp:  map[string][]string{},
 		states:    map[policy.Key]policyState{},
 	}
 	for _, g := range graphs {
+		n.lookedUp[name+"/"+g.Service] = g.LookedUp
 		for i := range g.Edges {
 			n.published[g.Edges[i].Observed.Key] = &g.Edges[i]
 		}

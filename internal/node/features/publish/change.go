@@ -30,7 +30,7 @@ type version struct {
 func versionOf(g *servicegraph.Graph, content digest, at time.Time) version {
 	v := version{content: content.sum, at: at}
 	shape := sha256.New()
-	fmt.Fprintln(shape, g.Mode, g.Omitted > 0, g.Heartbeat)
+	fmt.Fprintln(shape, g.Mode, g.Omitted > 0, g.Heartbeat, g.LookedUp)
 	for i := range g.Edges {
 		e := &g.Edges[i]
 		o := &g.Edges[i].Observed

@@ -21,6 +21,8 @@ const (
 	// maxLabelSets limits the differently labeled workloads that represent a service.
 	maxLabelSets = 32
 	maxAlerts    = 16
+	// maxLookups keeps the names of a DNS tunnel from displacing the edges.
+	maxLookups = 1024
 )
 
 // graphOf returns the graph of a service without a time, and its digest. If it is too large, the least important edges
@@ -105,6 +107,8 @@ func (s *snapshot) assemble(svc identity.Service, edges []*edge) *servicegraph.G
 	}
 	slices.SortStableFunc(g.Edges, func(a, b servicegraph.Edge) int { return a.Observed.Compare(b.Observed.Key) })
 	p.fill(g, svc.Namespace)
+	names := s.lookedUp[svc.String()]
+	g.LookedUp = names[:min(len(names), maxLookups)]
 	alerts := s.alerts[svc.String()]
 	for _, a := range alerts[max(0, len(alerts)-maxAlerts):] {
 		if visible, ok := a.SeenFrom(svc.Namespace); ok {

@@ -13,7 +13,7 @@ import (
 type inputs struct {
 	state    *desired.Snapshot // with the view
 	edges    string
-	others   [sha256.Size]byte // of the alerts, the namespaces and the nodes that observe
+	others   [sha256.Size]byte // of the alerts, the lookups, the namespaces and the nodes that observe
 	surveyed time.Time
 	loaded   time.Time
 }
@@ -21,7 +21,7 @@ type inputs struct {
 func (p *Publisher) inputs() inputs {
 	in := inputs{edges: p.Observer.EdgesVersion(), state: p.Desired.Snapshot(), surveyed: p.surveyed, loaded: p.loaded}
 	others := sha256.New()
-	fmt.Fprintln(others, p.Kubernetes.Namespaces(), p.Cluster.Observers())
+	fmt.Fprintln(others, p.Kubernetes.Namespaces(), p.Cluster.Observers(), p.lookedUp)
 	for _, a := range p.Pipeline.List.List() {
 		fmt.Fprintln(others, a.ID, a.Kind, a.Severity, a.Title, a.Count, a.First.UnixNano(), a.Last.UnixNano())
 	}

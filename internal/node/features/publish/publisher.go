@@ -15,6 +15,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/desired"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/learn/observe"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/env"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/fanout"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/routine"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/share/cluster"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/share/kubesync"
@@ -47,6 +48,7 @@ type Options struct {
 	Kubernetes *kubesync.API
 	Inventory  *kubesync.Inventory
 	Cluster    *cluster.Member
+	LookedUp   func(context.Context) map[string][]string // the outside names that each service has looked up
 }
 
 // Publisher keeps the ServiceGraph objects up to date. Only the goroutine of Run uses its fields.
@@ -64,6 +66,7 @@ type Publisher struct {
 	surveyed time.Time
 	extent   extent // before that survey
 	counted  edgeCount
+	lookedUp map[string][]string
 }
 
 // edgeCount is the number of edges in one version of the edges and of the workloads.
@@ -114,7 +117,10 @@ func (p *Publisher) round(ctx context.Context) (time.Duration, error) {
 		}
 	}
 	absent := p.Cluster.AbsentNodes()
+	surveyed := p.surveyed
 	p.updateSurvey(ctx, len(absent))
+	// Between surveys, the ledger brings the new names of other nodes.
+	p.lookedUp = p.LookedUp(fanout.Asking(ctx, func(string) bool { return p.surveyed.After(surveyed) }))
 
 	heartbeat := p.newHeartbeat(absent)
 	var writeErr error

@@ -32,6 +32,7 @@ type snapshot struct {
 
 	edges    map[identity.Service][]*edge
 	alerts   map[string][]*alert.Alert // by namespace/name of the service
+	lookedUp map[string][]string       // likewise
 	members  map[identity.Service][]*identity.Workload
 	fronts   map[identity.Service][]*identity.KubeService
 	named    map[string]*identity.KubeService
@@ -77,6 +78,7 @@ func (p *Publisher) newSnapshot(ev *observe.Evidence) *snapshot {
 		present:   *newWorlds(state.At(ev.View), namespaced),
 		edges:     map[identity.Service][]*edge{},
 		alerts:    map[string][]*alert.Alert{},
+		lookedUp:  p.lookedUp,
 		members:   map[identity.Service][]*identity.Workload{},
 		fronts:    map[identity.Service][]*identity.KubeService{},
 		named:     map[string]*identity.KubeService{},

@@ -65,9 +65,9 @@ func restrictsLookups(s *state.State) bool {
 	return slices.ContainsFunc(s.Policies.Set.Policies(), func(p *policy.Policy) bool { return p.Spec.Lookups != nil })
 }
 
-// lookedUp returns the outside names that each service has looked up on any node. It omits known aliases, which pass
+// LookedUp returns the outside names that each service has looked up on any node. It omits known aliases, which pass
 // as long as the names that lead to them do.
-func (q *Service) lookedUp(ctx context.Context) map[string][]string {
+func (q *Service) LookedUp(ctx context.Context) map[string][]string {
 	nodes, _, _ := q.gatherLookups(ctx) // the survey names the nodes that do not answer
 
 	names := map[string][]string{}

@@ -157,7 +157,7 @@ func (q *Service) survey(ctx context.Context, withLookups bool) *impact.Evidence
 	var names map[string][]string
 	var running sync.WaitGroup
 	if withLookups {
-		running.Go(func() { names = q.lookedUp(ctx) })
+		running.Go(func() { names = q.LookedUp(ctx) })
 	}
 	running.Go(func() { table, _ = q.Protection.All(ctx) }) // ev names the nodes that do not answer
 	ev := q.Observer.Evidence(ctx)
