@@ -1,6 +1,7 @@
 package story
 
 import (
+	"encoding/json"
 	"slices"
 	"strings"
 )
@@ -448,5 +449,29 @@ var correctionsOfV09 = []*correction{
 	{
 		since: "v0.9.0", commands: "failure policy `auto`",
 		result: "While nothing is enforced, containers also start without the daemon after a quiet host has rebooted.",
+	},
+	{
+		since: "v0.9.0", commands: "`protect`",
+		result: "For a team, as for an administrator, a service waits if a list of its namespace would begin to block a recorded lookup. " +
+			"Allow or deny that lookup.",
+		leaves: otherVerdicts,
+		explains: func(d difference) bool {
+			breaksLookup := func(raw json.RawMessage) bool {
+				return decodeAs[object](raw)["risk"] == "breaks" && strings.Contains(string(raw), " lookup\"")
+			}
+			waits := func(s listedService) bool {
+				return slices.Contains(d.previous.servicesOf("enforce"), s.name()) && slices.ContainsFunc(s.Blockers, breaksLookup)
+			}
+			return d.in("protect") && d.current.command != nil && slices.ContainsFunc(d.current.listed(), waits)
+		},
+	},
+	{
+		since: "v0.9.0", commands: "`policy apply`, `policy simulate`, `undo`",
+		result: "For a team, `risks` and `consequences` include the recorded lookups that a list of its namespace would begin to block.",
+		explains: func(d difference) bool {
+			got := string(toJSON(d.got))
+			isRisk := strings.Contains(d.subject, ".risks") && strings.Contains(got, ", which would get NXDOMAIN")
+			return d.want == nil && (isRisk || strings.Contains(d.subject, ".consequences") && strings.Contains(got, `"breaks-lookup"`))
+		},
 	},
 }
