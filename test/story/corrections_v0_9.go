@@ -463,7 +463,7 @@ var correctionsOfV09 = []*correction{
 			"and `protect` waits for your decision. It used to get a rule, which allowed the denied call too.",
 		leaves: otherVerdicts,
 		explains: func(d difference) bool {
-			return d.in("protect", "review") && strings.Contains(d.current.stdout, "a rule for it would also allow the denied call to ")
+			return d.in("protect", "review") && strings.Contains(d.current.stdout, "a rule for it would also allow a denied call to the same host")
 		},
 	},
 	{

@@ -67,6 +67,9 @@ func newTwoReleases(t *testing.T) *twoReleases {
 	r.allowed = correctionsAfter(b)
 
 	t.Cleanup(func() {
+		if len(r.counts) == 0 && *storyFile != "" {
+			t.Error("nothing was compared; pass STORY without RUN")
+		}
 		for _, name := range slices.Sorted(maps.Keys(r.counts)) {
 			fmt.Printf("%6d %s\n", r.counts[name], name)
 		}

@@ -128,7 +128,7 @@ func (ob *Observer) updateHolds() (newlyHeld []flow.Edge, probes []flow.Probe) {
 	holds, probes := flow.Holds(edges, view)
 	for i := range edges {
 		e := &edges[i]
-		if strings.HasPrefix(holds[e.Key].Reason, reasonRefusedHost) {
+		if holds[e.Key].Reason == reasonRefusedHost {
 			delete(holds, e.Key) // it lasts only as long as the refusal
 		}
 		if _, held := holds[e.Key]; held && e.Requested() && ob.hasRule(view, e) {

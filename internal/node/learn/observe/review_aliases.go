@@ -8,8 +8,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/identity"
 )
 
-// reasonRefusedHost is followed by the refused name.
-const reasonRefusedHost = "a rule for it would also allow the denied call to "
+const reasonRefusedHost = "a rule for it would also allow a denied call to the same host"
 
 // holdRefusedHosts holds the edges that reach a refused name under an alias or an address, unless a rule for that host
 // decides them. A Deny rule cannot have a name, so a generated policy would otherwise allow the refused call.
@@ -23,15 +22,14 @@ func (ob *Observer) holdRefusedHosts(holds map[flow.Key]flow.Hold, view *identit
 
 	for i := range edges {
 		e := &edges[i]
-		others := refused[e.Wide()]
-		at := slices.IndexFunc(others, func(o *flow.Edge) bool { return isSameHost(e, o) })
-		if at < 0 || e.Count() == 0 || !e.Decision.At.IsZero() || holds[e.Key].Reason != "" {
+		reachesRefused := slices.ContainsFunc(refused[e.Wide()], func(o *flow.Edge) bool { return isSameHost(e, o) })
+		if !reachesRefused || e.Count() == 0 || !e.Decision.At.IsZero() || holds[e.Key].Reason != "" {
 			continue
 		}
 		own, _ := ob.lastingDecision(view, e)
 		world, _ := ob.lastingDecision(view, &flow.Edge{Key: e.Wide()})
 		if own.Egress.Rule == "" || own.Egress.Rule == world.Egress.Rule {
-			holds[e.Key] = flow.Hold{Reason: reasonRefusedHost + others[at].Server.Name, OnlyWaived: true}
+			holds[e.Key] = flow.Hold{Reason: reasonRefusedHost, OnlyWaived: true}
 		}
 	}
 }
