@@ -420,7 +420,7 @@ var correctionsOfV09 = []*correction{
 	{
 		since: "v0.9.0", commands: "`alerts`",
 		result: "After a scan is acknowledged, any other call or scan of its client opens an alert with a new ID. " +
-			"A call that a quarantine blocks has no `cause`, and no advice to undo a change.",
+			"A call that a quarantine blocks has no `cause`, and no advice to undo a change. An alert does not advise an `undo` that would be refused.",
 		explains: func(d difference) bool {
 			return d.in("alerts", "alerts show") && d.movesCalls(listedAlert.callsQuarantinedIn)
 		},
