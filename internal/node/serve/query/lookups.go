@@ -69,7 +69,10 @@ func restrictsLookups(s *state.State) bool {
 // as long as the names that lead to them do.
 func (q *Service) LookedUp(ctx context.Context) map[string][]string {
 	nodes, _, _ := q.gatherLookups(ctx) // the survey names the nodes that do not answer
+	return namesByService(nodes)
+}
 
+func namesByService(nodes map[string]nodeLookups) map[string][]string {
 	names := map[string][]string{}
 	for _, node := range nodes {
 		for service, r := range node.Records {
@@ -78,8 +81,11 @@ func (q *Service) LookedUp(ctx context.Context) map[string][]string {
 			}
 			seen := slices.AppendSeq(slices.Collect(maps.Keys(r.Found)), maps.Keys(r.Requested))
 			isAlias := func(name string) bool { return node.Aliases[service][name] != "" }
-			names[service] = ordered.Union(names[service], slices.DeleteFunc(seen, isAlias))
+			names[service] = append(names[service], slices.DeleteFunc(seen, isAlias)...)
 		}
+	}
+	for service, list := range names {
+		names[service] = slices.Clone(ordered.Union(list)) // without the room of the duplicates
 	}
 	return names
 }
