@@ -67,7 +67,11 @@ func (st *State) planRequest(r api.ApplyRequest, o change.Options) (p *Plan, err
 	if r.Do == api.DoMerge {
 		return p, nil // its records were verified when they arrived
 	}
-	return p, st.Signing.allow(p)
+	rules := st.Signing
+	if o.Preview {
+		rules.onUnsigned = nil // nothing is accepted yet
+	}
+	return p, rules.allow(p)
 }
 
 // PlanOptions returns the options with which this node plans changes.
