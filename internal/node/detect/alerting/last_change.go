@@ -32,8 +32,8 @@ const (
 	changeRemembered = 25 * time.Hour
 	// maxChanges limits the remembered changes, each of which keeps a set of policies in memory.
 	maxChanges = 4
-	// refusalKept is how long a refused undo is not tried again. A refusal can end without a new generation, as by a confirmation.
-	refusalKept = time.Second
+	// refusalKept is how long a refused undo is not tried again. A refusal can end without a change, as when a history is copied.
+	refusalKept = time.Minute
 )
 
 // lastChange is a recent change of policies or modes, which alerts name as the cause of new denials.
@@ -52,6 +52,7 @@ type lastChange struct {
 // triedUndo is the result of a dry run, which is too slow to repeat for each denied connection.
 type triedUndo struct {
 	generation uint64
+	pending    bool // a change awaited confirmation
 	at         time.Time
 	works      bool
 }
@@ -126,10 +127,11 @@ func (am *Manager) advisable(c *lastChange) *lastChange {
 	if c.number == 0 {
 		return c
 	}
-	t, current := c.tried.Load(), am.desired.Snapshot().Generation
-	if t == nil || t.generation != current || !t.works && am.now().Sub(t.at) >= refusalKept {
+	t := c.tried.Load()
+	current, pending := am.desired.Snapshot().Generation, am.desired.PendingRow() != nil
+	if t == nil || t.generation != current || t.pending != pending || !t.works && am.now().Sub(t.at) >= refusalKept {
 		_, err := am.desired.DryRun(api.ApplyRequest{Do: api.DoUndo, Change: c.number}, "")
-		t = &triedUndo{generation: current, at: am.now(), works: err == nil}
+		t = &triedUndo{generation: current, pending: pending, at: am.now(), works: err == nil}
 		c.tried.Store(t)
 	}
 	if !t.works {

@@ -1,6 +1,7 @@
 package alerting_test
 
 import (
+	"crypto/ed25519"
 	"net/netip"
 	"slices"
 	"strings"
@@ -12,8 +13,10 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/change"
+	"github.com/bulkhead-firewall/bulkhead/internal/node"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/desired"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/nodetest"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/config"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/store"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -114,7 +117,7 @@ func TestOutageAdvisesOnlyWorkingUndo(t *testing.T) {
 
 			works, called := true, false
 			for step := range strings.FieldsSeq("cut " + steps) {
-				now = now.Add(time.Minute)
+				now = now.Add(10 * time.Second)
 				var err error
 				switch step {
 				case "call":
@@ -230,5 +233,60 @@ func TestEndOfEmergencyIsNotToBeUndone(t *testing.T) {
 	sentences(n, &now)
 	if advice := n.Alerts.List.List()[0].Advice; !strings.Contains(advice, "the end of the emergency switch") || strings.Contains(advice, "undo") {
 		t.Errorf("got the advice %q, want one that names the end of the switch and no undo", advice)
+	}
+}
+
+// changeTo applies a version of one policy.
+func changeTo(t *testing.T, n *node.Node, types string) {
+	t.Helper()
+	text := "{apiVersion: bulkhead.dev/v1alpha1, kind: Policy, metadata: {name: web, namespace: shop}, " +
+		"spec: {podSelector: {}, policyTypes: [" + types + "]}}"
+	if _, err := n.Query.Apply(t.Context(), api.ApplyRequest{Files: []api.File{{Name: "web.yaml", Data: text}}}); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// TestRefusedUndoIsRarelyTried verifies that a lasting refusal does not cost a plan every second.
+func TestRefusedUndoIsRarelyTried(t *testing.T) {
+	now := time.Now()
+	n := nodetest.New(t, t.TempDir(), &now)
+	n.Health.SetUnready("")
+	changeTo(t, n, "Egress")
+	changeTo(t, n, "Ingress, Egress")
+
+	cost := func(pause time.Duration) float64 {
+		return testing.AllocsPerRun(10, func() {
+			now = now.Add(pause)
+			_, _ = n.Alerting.Alerts(t.Context(), "", 0)
+		})
+	}
+	if atOnce, later := cost(0), cost(2*time.Second); later > 2*atOnce+50 {
+		t.Errorf("a listing allocates %v times, but %v times after a pause", atOnce, later)
+	}
+}
+
+// TestDryRunIsNoUnsignedChange verifies that trying an undo for the advice does not report it as accepted.
+func TestDryRunIsNoUnsignedChange(t *testing.T) {
+	now := time.Now()
+	n := nodetest.New(t, t.TempDir(), &now)
+	n.Health.SetUnready("")
+	changeTo(t, n, "Egress")
+
+	// A member cannot commit without gossip, so it only lends its rules for signatures, and gets their alerts.
+	member := nodetest.Create(t, t.TempDir(), func() time.Time { return now }, func(c *config.Config) {
+		c.Cluster = &config.Cluster{Unsigned: config.UnsignedAlert, Trust: []config.PublicKey{make([]byte, ed25519.PublicKeySize)}}
+	})
+	member.Alerts.List.Now = func() time.Time { return now }
+	n.Desired.Signing = member.Desired.Signing
+
+	if _, err := n.Alerting.Alerts(t.Context(), "", 0); err != nil {
+		t.Fatal(err)
+	}
+	if got := sentences(member, &now); len(got) > 0 {
+		t.Errorf("listing the alerts raised %q", got)
+	}
+	changeTo(t, n, "Ingress")
+	if len(sentences(member, &now)) == 0 {
+		t.Error("an unsigned change raised no alert")
 	}
 }
