@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/bulkhead-firewall/bulkhead/flow"
+	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -211,12 +212,15 @@ func TestOpenDirectionIsAskedAboutOnlyIfItCanBeIsolated(t *testing.T) {
 	t.Run("until the first call", func(t *testing.T) {
 		s := start(t, "")
 		s.protect("narrow\n", "", "Still open: all calls to shop/db", "!Type narrow", "!no effect")
+		s.protect("", "--yes --details", "!policy generate")
+		s.protect("", "--yes -o json", "!policy generate")
 		s.protect("", "--yes -o json", "!wide:shop/db")
 		s.start("shop/api")
 		s.dial(apiCall)
 		s.protect("", "--dry-run", question)
 	})
 	t.Run("beside a wide rule", func(t *testing.T) {
+		start(t, ", egress: [{}]").protect("", "--yes --out "+t.TempDir(), "Narrow it?", "!"+question)
 		start(t, ", egress: [{}]").protect("", "--yes", "Narrow it?", "!"+question)
 	})
 	t.Run("closed instead", func(t *testing.T) {
@@ -230,4 +234,19 @@ func TestOpenDirectionIsAskedAboutOnlyIfItCanBeIsolated(t *testing.T) {
 		s.protect("", narrowDB, "has no effect", "!"+finished)
 		s.protect("", "--yes --answer wide:shop/db=keep", "save your answers")
 	})
+}
+
+// Services with the same calls share a generated policy. Asking about them needs no proposal for each.
+func TestQuestionsAboutOpenDirectionsNeedOneProposal(t *testing.T) {
+	s := newScene(t, "shop/db")
+	for _, name := range []string{"a", "b", "c", "d"} {
+		s.start("shop/"+name, func(w *identity.Workload) { w.Labels["tier"] = "shard" })
+		s.dial(call{"shop/" + name, "shop/db", 5432})
+		s.apply("enforce", nativePolicy(name, "podSelector: {matchLabels: {app: "+name+"}}, policyTypes: [Ingress]"))
+	}
+
+	s.protect("", "--dry-run -o json shop/a shop/b shop/c shop/d", "wide:shop/a", "wide:shop/d")
+	if got := s.proposals.Load(); got != 1 {
+		t.Errorf("%d proposals, want 1", got)
+	}
 }

@@ -55,6 +55,8 @@ type scene struct {
 	afterApply func() // runs after each change of policies; may be nil
 
 	failsPreview func(api.ApplyRequest) bool // may be nil
+
+	proposals atomic.Int64 // counts the requests, each of which surveys all nodes
 }
 
 // keyboard is the input of a terminal.
@@ -105,6 +107,11 @@ func (b backend) Preview(ctx context.Context, r api.ApplyRequest) (api.Preview, 
 		return api.Preview{}, api.Errorf(api.Internal, "no preview")
 	}
 	return b.Service.Preview(ctx, r)
+}
+
+func (b backend) Propose(ctx context.Context, r api.ProposalRequest) (api.Proposal, error) {
+	b.scene.proposals.Add(1)
+	return b.Service.Propose(ctx, r)
 }
 
 func (b backend) Learning(ctx context.Context) (api.Learning, error) { return b.observer.Learning(ctx) }

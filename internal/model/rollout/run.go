@@ -123,10 +123,7 @@ func (r *Run) Advance(step *Step) {
 	for _, m := range r.Facts.Modes {
 		closesIt := slices.Contains(step.closes, m.Service) && len(m.Isolated) == 1 && len(r.Facts.Own(m.Service)) > 0
 		if closesIt || step.Action == Narrow && slices.Contains(step.Services, m.Service) {
-			outdated := r.Facts.enforcedNotes(m)
-			r.Report.Notes = slices.DeleteFunc(r.Report.Notes, func(note string) bool {
-				return slices.ContainsFunc(outdated, func(s Sentence) bool { return s.Text == note })
-			})
+			r.dropEnforcedNotes(m)
 		}
 	}
 
@@ -139,6 +136,14 @@ func (r *Run) Advance(step *Step) {
 			s.Advance(step)
 		}
 	}
+}
+
+// dropEnforcedNotes removes the [Facts.enforcedNotes] of a service from the report.
+func (r *Run) dropEnforcedNotes(m api.ServiceMode) {
+	outdated := r.Facts.enforcedNotes(m)
+	r.Report.Notes = slices.DeleteFunc(r.Report.Notes, func(note string) bool {
+		return slices.ContainsFunc(outdated, func(s Sentence) bool { return s.Text == note })
+	})
 }
 
 // Advance sets the stage, the next action and the mode that a service has after one of its steps.

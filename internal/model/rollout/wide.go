@@ -62,9 +62,13 @@ func (r *Run) findWide(ctx context.Context, plan *Plan) (out []*excessQuestion, 
 		}
 		id := exposure.ServiceQuestion(s.Name)
 		kept := r.Facts.answers[id] == exposure.Keep && r.Opts.Answers[id] != narrowChoice
-		if r.allAnswers()[id] == "" { // an answer that was given anyway is recorded, or reported to have no effect
+		// An answer that was given anyway is recorded, or reported to have no effect.
+		if len(w.open) > 0 && r.allAnswers()[id] == "" {
 			if w.open, err = r.isolable(ctx, s.Name, w.open); err != nil {
 				return nil, err
+			}
+			if len(w.open) == 0 {
+				r.dropEnforcedNotes(r.Facts.ModeOf(s.Name)) // they suggest the generated policy
 			}
 		}
 		// A rule for a single peer without traffic raises no question, but the user may still decide to keep it.
@@ -80,17 +84,17 @@ func (r *Run) findWide(ctx context.Context, plan *Plan) (out []*excessQuestion, 
 // isolable returns those open directions of a service that the answer narrow can isolate. The generator leaves a direction
 // open if it lacks the evidence, as for a service without any calls. The answer to a required question may supply that.
 func (r *Run) isolable(ctx context.Context, service string, open []policy.Direction) ([]policy.Direction, error) {
-	if len(open) == 0 {
-		return nil, nil
-	}
 	if required, err := r.raiseAll(ctx, &Plan{}, service); err != nil || len(required) > 0 {
 		return open, err
 	}
-	docs, err := r.generate(ctx, service)
-	if len(docs) == 0 {
+	// A policy that is merged with those of other services has the same directions, so the service needs no proposal of its own.
+	namespace, _ := Split(service)
+	p, err := r.propose(ctx, proposalKey{namespace: namespace})
+	i := slices.IndexFunc(p.Policies, func(p api.ProposedPolicy) bool { return slices.Contains(p.Services, service) })
+	if i < 0 {
 		return nil, err
 	}
-	generated := ParseOne(docs[0].Text)
+	generated := ParseOne(p.Policies[i].YAML)
 	return slices.DeleteFunc(open, func(d policy.Direction) bool { return !generated.Isolates(d) }), nil
 }
 
