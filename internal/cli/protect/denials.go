@@ -48,14 +48,16 @@ func (r *run) decisions() (out Decisions) {
 
 	var ofTrials []advice.Advice
 	for _, d := range rollout.FirstDenials(unnamed) {
+		times, alsoPassed := d.Times()
 		out.Calls = append(out.Calls, Decision{
-			Call:   r.edgeText(d.Edge),
-			Passed: d.Passed,
-			Times:  d.Times(),
-			Last:   d.Last,
-			Detail: len(out.Clients) > 0 && !d.OfTrial(),
-			Reason: r.env.Platform().Invoked(d.Reason),
-			Advice: r.invokedAdvice(d.Advice...),
+			Call:       r.edgeText(d.Edge),
+			Passed:     d.Passed,
+			Times:      times,
+			AlsoPassed: alsoPassed,
+			Last:       d.Last,
+			Detail:     len(out.Clients) > 0 && !d.OfTrial(),
+			Reason:     r.env.Platform().Invoked(d.Reason),
+			Advice:     r.invokedAdvice(d.Advice...),
 		})
 		if d.KeptByTrial() && !r.Facts.Team && d.Advice[0].Purpose == advice.Allow {
 			ofTrials = append(ofTrials, d.Advice[0])

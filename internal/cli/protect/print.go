@@ -198,7 +198,11 @@ func printDecisions(v cli.View, page *paragraphs, d Decisions) {
 		v := v.DetailIf(c.Detail)
 		seen := ""
 		if !c.Last.IsZero() {
-			seen = fmt.Sprintf(" (%s, last %s ago)", cli.Plural(int(c.Times), "time", "times"), cli.Age(c.Last))
+			times := cli.Plural(int(c.Times), "time", "times") + ","
+			if c.AlsoPassed > 0 {
+				times += " and passed " + cli.Plural(int(c.AlsoPassed), "time", "times") + ","
+			}
+			seen = fmt.Sprintf(" (%s last %s ago)", times, cli.Age(c.Last))
 		}
 		tone, label := terminal.Loss, "blocked  "
 		if c.Passed {

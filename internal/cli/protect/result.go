@@ -207,11 +207,12 @@ type ClientCalls struct {
 
 // Decision is a call that awaits a decision.
 type Decision struct {
-	Call   string          `json:"call"`
-	Passed bool            `json:"passed,omitempty"`
-	Times  uint64          `json:"times,omitempty"`
-	Last   time.Time       `json:"last,omitzero"`    // zero for a lookup
-	Detail bool            `json:"detail,omitempty"` // only --details prints it
-	Reason string          `json:"reason"`
-	Advice []advice.Advice `json:"advice,omitempty"`
+	Call       string          `json:"call"`
+	Passed     bool            `json:"passed,omitempty"`
+	Times      uint64          `json:"times,omitempty"`
+	AlsoPassed uint64          `json:"alsoPassed,omitempty"` // the connections of a blocked call that have passed at other times
+	Last       time.Time       `json:"last,omitzero"`        // of any connection; zero for a lookup
+	Detail     bool            `json:"detail,omitempty"`     // only --details prints it
+	Reason     string          `json:"reason"`
+	Advice     []advice.Advice `json:"advice,omitempty"`
 }

@@ -95,12 +95,13 @@ func (f *Facts) lookupDenial(l api.DeniedLookup, o *Options) Denial {
 	return d
 }
 
-// Times returns how many connections have had the outcome that Passed states.
-func (d Denial) Times() uint64 {
-	if d.Passed {
-		return d.Count
+// Times returns how many connections have had the outcome that Passed states. Of a blocked call, it also returns how many
+// have passed at other times.
+func (d Denial) Times() (n, alsoPassed uint64) {
+	if d.Passed || d.Denied == 0 {
+		return d.Count, 0
 	}
-	return max(d.Denied, d.Count)
+	return d.Denied, d.Count
 }
 
 // IsLookup reports whether the denial is that of a DNS lookup, which has no counts and no decision in the review.

@@ -40,7 +40,14 @@ func TestCallPassesInATrialAfterItWasBlocked(t *testing.T) {
 	f := &Facts{Review: api.Review{Held: []api.HeldEdge{held}}, Trials: []api.Policy{{Trial: "shop/migrate", Expires: &until}}}
 
 	list, _ := f.denials(&Options{Selects: func(string) bool { return true }})
-	if d := list[0]; !d.Passed || d.Times() != edge.Count {
-		t.Errorf("got passed %t, %d times; want that it passed %d times", d.Passed, d.Times(), edge.Count)
+	if times, _ := list[0].Times(); !list[0].Passed || times != edge.Count {
+		t.Errorf("got passed %t, %d times; want that it passed %d times", list[0].Passed, times, edge.Count)
+	}
+}
+
+func TestBlockedCallCountsItsPassesApart(t *testing.T) {
+	d := Denial{HeldEdge: api.HeldEdge{Edge: api.Edge{Count: 58, Denied: 3}}}
+	if blocked, passed := d.Times(); blocked != 3 || passed != 58 {
+		t.Errorf("got %d blocked and %d passed, want 3 and 58", blocked, passed)
 	}
 }
