@@ -391,7 +391,9 @@ func (p *player) names(c *command, x call) bool {
 		return first <= x.port && x.port <= last && p.includes(c.args[0], c.project(), x.client) && p.includes(c.args[1], c.project(), x.server)
 	}
 	// A call by address has no edge left once its pod has looked the name up. Denying it also blocks that name.
-	return slices.ContainsFunc(c.Edges, p.isEdgeOf(x)) || c.denies() && slices.ContainsFunc(c.Calls, p.isEdgeOf(x))
+	// With --out, a command lists no edges.
+	inCalls := slices.ContainsFunc(c.Calls, p.isEdgeOf(x))
+	return slices.ContainsFunc(c.Edges, p.isEdgeOf(x)) || inCalls && (c.denies() || c.has("--out") && !isName(x.server))
 }
 
 // asksAnotherResolver reports whether a call goes to the first resolver of the story, which no pod of its client has as its
