@@ -164,5 +164,5 @@ func (w *Watcher) declared(ctx context.Context, read journals, f finding, x *ide
 	if w.env.Config.Kubernetes == nil || !isRecent {
 		return 0
 	}
-	return w.declaredByPlugin(ctx, read, r, x)
+	return w.declaredByPlugin(ctx, read, f, x)
 }

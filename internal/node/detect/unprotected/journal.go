@@ -2,6 +2,7 @@ package unprotected
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"time"
 
@@ -49,7 +50,8 @@ func (w *Watcher) commandsIn(ctx context.Context, namespaces []string) (out []*p
 
 // declaredByPlugin returns the parts that commands of the plugin have taken from a service since its record was made, and that
 // no later command has restored. A journal that cannot be read declares nothing.
-func (w *Watcher) declaredByPlugin(ctx context.Context, read journals, r record, x *identity.Workload) (taken parts) {
+func (w *Watcher) declaredByPlugin(ctx context.Context, read journals, f finding, x *identity.Workload) (taken parts) {
+	r := w.records[f.subject]
 	var entries []policyhistory.Entry
 	for _, namespace := range ordered.Union([]string{policyhistory.CentralJournal, x.Namespace}) {
 		for _, e := range w.journalOf(ctx, read, namespace) {
@@ -76,8 +78,21 @@ func (w *Watcher) declaredByPlugin(ctx context.Context, read journals, r record,
 		for _, edit := range slices.Backward(e.Writes()) {
 			// The final value also has the edits that other tools have made between two commands.
 			lasting := edit
-			if lasting.After = finalOf(edit.PolicyName, edit.After); edit.Namespace == x.Namespace || edit.Namespace == "" {
+			if lasting.After = finalOf(edit.PolicyName, edit.After); edit.Namespace != x.Namespace && edit.Namespace != "" {
+				continue
+			}
+
+			// What an edit took depends on the labels of its time. Once they have changed, only its cause has them.
+			if maps.Equal(r.Labels, commonLabels(f.workloads)) {
 				taken |= takenBy(edit, r, x) & takenBy(lasting, r, x)
+			}
+			isEdit := func(p api.PolicyEdit) bool {
+				return p.PolicyName == edit.PolicyName && policyhistory.SameVersion(p.Before, edit.Before)
+			}
+			for _, c := range w.lapseOf(f.subject).causes {
+				if slices.ContainsFunc(c.policies, isEdit) {
+					taken |= c.taken & takenBy(edit, r, c.from) & takenBy(lasting, r, c.from)
+				}
 			}
 		}
 	}
