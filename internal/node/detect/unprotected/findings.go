@@ -97,7 +97,7 @@ func (w *Watcher) findings(ctx context.Context, s *state.State, running members)
 			continue
 		}
 		if f.kind == kindLost {
-			if declared := f.lost & w.declared(ctx, read, f, workloads[0]); declared != 0 {
+			if declared := f.lost & w.declared(ctx, read, f, s.Policies.Set); declared != 0 {
 				w.accept(sub, r.Parts&^declared)
 				f.lost &^= declared
 			}
@@ -150,10 +150,10 @@ func (w *Watcher) hasLasted(f finding) bool {
 }
 
 // declared returns the parts that commands have taken without a change that this daemon has seen them make.
-func (w *Watcher) declared(ctx context.Context, read journals, f finding, x *identity.Workload) parts {
+func (w *Watcher) declared(ctx context.Context, read journals, f finding, set *policy.Set) parts {
 	r, now := w.records[f.subject], w.env.Now()
 	if f.quarantine != "" {
-		_, lifted := w.desired.QuarantineLifted(x, r.Since)
+		_, lifted := w.desired.QuarantineLifted(f.workloads[0], r.Since)
 		if expired := !r.Until.IsZero() && !now.Before(r.Until); lifted || expired {
 			return quarantined
 		}
@@ -164,5 +164,5 @@ func (w *Watcher) declared(ctx context.Context, read journals, f finding, x *ide
 	if w.env.Config.Kubernetes == nil || !isRecent {
 		return 0
 	}
-	return w.declaredByPlugin(ctx, read, f, x)
+	return w.declaredByPlugin(ctx, read, f, set)
 }

@@ -2,7 +2,6 @@ package unprotected
 
 import (
 	"context"
-	"maps"
 	"slices"
 	"time"
 
@@ -50,8 +49,13 @@ func (w *Watcher) commandsIn(ctx context.Context, namespaces []string) (out []*p
 
 // declaredByPlugin returns the parts that commands of the plugin have taken from a service since its record was made, and that
 // no later command has restored. A journal that cannot be read declares nothing.
-func (w *Watcher) declaredByPlugin(ctx context.Context, read journals, f finding, x *identity.Workload) (taken parts) {
-	r := w.records[f.subject]
+func (w *Watcher) declaredByPlugin(ctx context.Context, read journals, f finding, set *policy.Set) (taken parts) {
+	r, x := w.records[f.subject], f.workloads[0]
+	var byLabels parts // that the recorded labels would restore
+	for _, pod := range f.workloads {
+		byLabels |= partsBy(set, r.labeled(pod)) &^ partsBy(set, pod)
+	}
+
 	var entries []policyhistory.Entry
 	for _, namespace := range ordered.Union([]string{policyhistory.CentralJournal, x.Namespace}) {
 		for _, e := range w.journalOf(ctx, read, namespace) {
@@ -82,16 +86,20 @@ func (w *Watcher) declaredByPlugin(ctx context.Context, read journals, f finding
 				continue
 			}
 
-			// What an edit took depends on the labels of its time. Once they have changed, only its cause has them.
-			if maps.Equal(r.Labels, commonLabels(f.workloads)) {
-				taken |= takenBy(edit, r, x) & takenBy(lasting, r, x)
+			// What an edit took depends on the labels of its time. Only its cause has them, so without one
+			// it must take the same with the recorded labels and with the current ones.
+			takenFrom := func(pod *identity.Workload) parts { return takenBy(edit, r, pod) & takenBy(lasting, r, pod) }
+			for _, pod := range f.workloads {
+				taken |= takenFrom(pod) & takenFrom(r.labeled(pod)) &^ byLabels
 			}
 			isEdit := func(p api.PolicyEdit) bool {
 				return p.PolicyName == edit.PolicyName && policyhistory.SameVersion(p.Before, edit.Before)
 			}
 			for _, c := range w.lapseOf(f.subject).causes {
 				if slices.ContainsFunc(c.policies, isEdit) {
-					taken |= c.taken & takenBy(edit, r, c.from) & takenBy(lasting, r, c.from)
+					for _, pod := range c.from {
+						taken |= c.taken & takenFrom(pod)
+					}
 				}
 			}
 		}

@@ -40,6 +40,16 @@ func commonLabels(workloads []*identity.Workload) identity.Labels {
 	return common
 }
 
+// labeled returns a pod with the recorded labels instead of its own, if there are any.
+func (r record) labeled(x *identity.Workload) *identity.Workload {
+	then := *x
+	if len(r.Labels) > 0 {
+		then.Labels = identity.Labels(labels.Merge(labels.Set(x.Labels), labels.Set(r.Labels)))
+		maps.DeleteFunc(then.Labels, func(key, _ string) bool { _, had := r.Labels[key]; return !had && !naming.PerWorkload[key] })
+	}
+	return &then
+}
+
 // labelPatch has the labels to be set. A nil value removes one, as in a JSON merge patch.
 type labelPatch map[string]*string
 

@@ -100,9 +100,9 @@ type change struct {
 type cause struct {
 	at    time.Time
 	who   string
-	taken parts              // from the subject of a lapse
-	from  *identity.Workload // of that subject, with the labels that it had then
-	edits                    // empty outside the Kubernetes API
+	taken parts                // from the subject of a lapse
+	from  []*identity.Workload // of that subject, with the labels that they had then
+	edits                      // empty outside the Kubernetes API
 }
 
 // New creates the Watcher. Call Connect before using it.
