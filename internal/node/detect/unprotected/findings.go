@@ -97,8 +97,9 @@ func (w *Watcher) findings(ctx context.Context, s *state.State, running members)
 			continue
 		}
 		if f.kind == kindLost {
-			if declared := f.lost & w.declared(ctx, read, f, s.Policies.Set); declared != 0 {
-				w.accept(sub, r.Parts&^declared)
+			declared, deleted := w.declared(ctx, read, f, s.Policies.Set)
+			if declared &= f.lost; declared != 0 {
+				w.accept(sub, r.Parts&^declared, deleted...)
 				f.lost &^= declared
 			}
 
@@ -150,19 +151,19 @@ func (w *Watcher) hasLasted(f finding) bool {
 }
 
 // declared returns the parts that commands have taken without a change that this daemon has seen them make.
-func (w *Watcher) declared(ctx context.Context, read journals, f finding, set *policy.Set) parts {
+func (w *Watcher) declared(ctx context.Context, read journals, f finding, set *policy.Set) (taken parts, deleted []string) {
 	r, now := w.records[f.subject], w.env.Now()
 	if f.quarantine != "" {
 		_, lifted := w.desired.QuarantineLifted(f.workloads[0], r.Since)
 		if expired := !r.Until.IsZero() && !now.Before(r.Until); lifted || expired {
-			return quarantined
+			return quarantined, nil
 		}
-		return 0
+		return 0, nil
 	}
 
 	isRecent := r.Alert.Kind != kindLost || now.Before(w.lapseOf(f.subject).since.Add(lateEntry))
 	if w.env.Config.Kubernetes == nil || !isRecent {
-		return 0
+		return 0, nil
 	}
 	return w.declaredByPlugin(ctx, read, f, set)
 }

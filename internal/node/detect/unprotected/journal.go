@@ -48,8 +48,8 @@ func (w *Watcher) commandsIn(ctx context.Context, namespaces []string) (out []*p
 }
 
 // declaredByPlugin returns the parts that commands of the plugin have taken from a service since its record was made, and that
-// no later command has restored. A journal that cannot be read declares nothing.
-func (w *Watcher) declaredByPlugin(ctx context.Context, read journals, f finding, set *policy.Set) (taken parts) {
+// no later command has restored, and the policies that they have deleted. A journal that cannot be read declares nothing.
+func (w *Watcher) declaredByPlugin(ctx context.Context, read journals, f finding, set *policy.Set) (taken parts, deleted []string) {
 	r, x := w.records[f.subject], f.workloads[0]
 	var byLabels parts // that the recorded labels would restore
 	for _, pod := range f.workloads {
@@ -85,6 +85,9 @@ func (w *Watcher) declaredByPlugin(ctx context.Context, read journals, f finding
 			if lasting.After = finalOf(edit.PolicyName, edit.After); edit.Namespace != x.Namespace && edit.Namespace != "" {
 				continue
 			}
+			if lasting.After == "" {
+				deleted = append(deleted, policy.Key(edit.PolicyName).String())
+			}
 
 			// What an edit took depends on the labels of its time. Only its cause has them, so without one
 			// it must take the same with the recorded labels and with the current ones.
@@ -104,7 +107,7 @@ func (w *Watcher) declaredByPlugin(ctx context.Context, read journals, f finding
 			}
 		}
 	}
-	return taken
+	return taken, deleted
 }
 
 // lowers reports whether the edit of a Namespace can have ended the enforcement of a workload.

@@ -47,7 +47,7 @@ func TestCommandIsJudgedByTheLabelsOfItsTime(t *testing.T) {
 		happen     func(*rig)
 		want       []string
 	}{
-		{"a deletion", egress, func(r *rig) { r.edit("more", egress, ""); relabel(r) }, []string{lostOne, "label pod"}},
+		{"a deletion", egress, func(r *rig) { r.edit("more", egress, ""); relabel(r) }, []string{lostOne, "came from Policy shop/db;", "label pod"}},
 		{"a deletion that is undone and redone", egress, func(r *rig) {
 			r.edit("more", egress, "")
 			r.edit("more", "", egress)

@@ -155,9 +155,12 @@ func withoutSwitch(s *state.State) *state.State {
 	return s.With(s.Policies, s.Modes.Lifted())
 }
 
-// accept lowers a record.
-func (w *Watcher) accept(sub subject, remaining parts) {
+// accept lowers a record, and removes the policies that a command has deleted from it.
+func (w *Watcher) accept(sub subject, remaining parts, deleted ...string) {
 	r := w.records[sub]
+	if len(r.Policies) < maxPolicies { // a full list also stands for the policies that it omits
+		r.Policies = slices.DeleteFunc(slices.Clone(r.Policies), func(name string) bool { return slices.Contains(deleted, name) })
+	}
 	r.Parts, r.Missing, r.Since = remaining, r.Missing&remaining, w.env.Now()
 	w.put(sub, r)
 }
