@@ -460,7 +460,8 @@ var correctionsOfV09 = []*correction{
 	{
 		since: "v0.9.0", commands: "`protect`, `review`",
 		result: "After you deny a DNS name, a learned call to its alias, its target or its address is [held](../reference/learning.md#held-calls), " +
-			"and `protect` waits for your decision. It used to get a rule, which allowed the denied call too.",
+			"and `protect` waits for your decision. It used to get a rule, which allowed the denied call too. " +
+			"An older daemon may raise an alert for this hold, and keeps it after an `undo` until you decide the call.",
 		leaves: otherVerdicts,
 		explains: func(d difference) bool {
 			return d.in("protect", "review") && strings.Contains(d.current.stdout, "a rule for it would also allow a denied call to the same host")
