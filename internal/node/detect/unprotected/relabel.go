@@ -45,7 +45,10 @@ func (r record) labeled(x *identity.Workload) *identity.Workload {
 	then := *x
 	if len(r.Labels) > 0 {
 		then.Labels = identity.Labels(labels.Merge(labels.Set(x.Labels), labels.Set(r.Labels)))
-		maps.DeleteFunc(then.Labels, func(key, _ string) bool { _, had := r.Labels[key]; return !had && !naming.PerWorkload[key] })
+		maps.DeleteFunc(then.Labels, func(key, _ string) bool {
+			_, had := r.Labels[key]
+			return !had && !naming.PerWorkload[key]
+		})
 	}
 	return &then
 }
