@@ -10,8 +10,8 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/files/downtime"
 )
 
-// How long a daemon may leave a call without any response before it counts as frozen. Docker calls three times for one
-// container, so the calls that can be lost have less patience with a daemon that was frozen before.
+// How long a daemon may leave a request without any response before it counts as frozen. Docker causes three requests for
+// one container, so optional requests wait for a shorter time if the daemon was frozen before.
 const (
 	frozenAfter      = 4 * time.Second
 	stillFrozenAfter = 500 * time.Millisecond
@@ -19,9 +19,9 @@ const (
 
 var errFrozen = errors.New("bulkheadd does not respond")
 
-// whileResponsive returns a context that ends after the timeout, or when the daemon turns out to be frozen. It is for the
-// calls without which a container may start, run or end. After a quarter of the patience, a trivial call joins the first,
-// to tell a frozen daemon from one that is only busy.
+// whileResponsive returns a context that ends after the timeout, or when the daemon turns out to be frozen. It is for
+// optional requests: a container may start, run or end although they fail. After a quarter of the patience, it also sends
+// a STATUS request, which a busy daemon answers and a frozen daemon does not.
 func whileResponsive(c *Config, patience time.Duration) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithTimeout(context.Background(), c.Timeout)
 	ctx, giveUp := context.WithCancelCause(ctx)
@@ -34,7 +34,8 @@ func whileResponsive(c *Config, patience time.Duration) (context.Context, contex
 		}
 		probe, end := context.WithTimeout(ctx, patience*3/4)
 		defer end()
-		if errors.Is(call(probe, c, api.CNIRequest{Command: "STATUS"}), context.DeadlineExceeded) && ctx.Err() == nil {
+		err := call(probe, c, api.CNIRequest{Command: "STATUS"})
+		if errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil {
 			downtime.Files(c.Socket).NoteFrozen()
 			giveUp(errFrozen)
 		}
@@ -46,7 +47,7 @@ func whileResponsive(c *Config, patience time.Duration) (context.Context, contex
 	}
 }
 
-// callOptional is like callWithTimeout for a call that can be lost.
+// callOptional is like callWithTimeout for a request whose failure stops no container.
 func callOptional(c *Config, req api.CNIRequest) error {
 	c, _ = c.effective()
 	patience := frozenAfter

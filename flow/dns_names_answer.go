@@ -15,7 +15,7 @@ import (
 const (
 	answerRecords = 512 // records in the answer section
 	answerAddrs   = 256 // addresses
-	answerChain   = 16  // aliases of the queried name
+	maxAliases    = 16  // aliases of the queried name
 )
 
 // Answer holds the addresses that one DNS message gives for the queried name. It has no addresses
@@ -183,7 +183,7 @@ func (r *answerRecordSet) add(owner string, a netip.Addr, ttl time.Duration) {
 // as addresses of the record's owner, never of its target, because the author of a record has no
 // authority over another name.
 func (r *answerRecordSet) addServiceBinding(owner string, s *dnsmessage.SVCBResource, ttl time.Duration) {
-	if to, ok := hostName(s.Target); ok && to != owner && len(r.targets) < answerChain { // the target "." means the owner itself
+	if to, ok := hostName(s.Target); ok && to != owner && len(r.targets) < maxAliases { // the target "." means the owner itself
 		r.targets = append(r.targets, ownedTarget{owner, alias{to, ttl}})
 	}
 	v4, _ := s.GetParam(dnsmessage.SVCParamIPv4Hint)
@@ -210,7 +210,7 @@ func (r *answerRecordSet) resolve(queried string) Answer {
 	out := Answer{Names: []string{queried}}
 	position := map[string]int{queried: 0}
 	ttls := []time.Duration{math.MaxInt64} // the minimum TTL along the chain up to each name
-	for len(out.Names) <= answerChain {
+	for len(out.Names) <= maxAliases {
 		last := len(out.Names) - 1
 		next, ok := r.aliases[out.Names[last]]
 		_, loops := position[next.to]

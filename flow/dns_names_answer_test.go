@@ -114,7 +114,7 @@ func TestReadAnswerLimits(t *testing.T) {
 		records = append(records, fmt.Sprintf("n%d.org 60 CNAME n%d.org", i, i+1))
 	}
 	a, err = ReadAnswer(answerTo(t, "n0.org", append(records, "n40.org 60 A 192.0.2.1", "n5.org 60 A 192.0.2.5")...))
-	if err != nil || len(a.Names) != answerChain+1 || len(a.Addrs) != 1 {
+	if err != nil || len(a.Names) != maxAliases+1 || len(a.Addrs) != 1 {
 		t.Errorf("%d names, %d addresses, %v", len(a.Names), len(a.Addrs), err)
 	}
 }
@@ -154,7 +154,7 @@ func FuzzReadAnswer(f *testing.F) {
 	f.Add(answerTo(f, "a.org", "a.org 60 AAAA 2001:db8::1", "a.org 60 TXT x"))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		a, _ := ReadAnswer(b)
-		if len(a.Addrs) > answerAddrs || len(a.Names) > answerChain+1 {
+		if len(a.Addrs) > answerAddrs || len(a.Names) > maxAliases+1 {
 			t.Fatalf("%d names, %d addresses", len(a.Names), len(a.Addrs))
 		}
 		n := NewNames(NameLimits{Total: 8, PerPattern: 4})

@@ -34,7 +34,7 @@ func (n *Names) learnTargetsLocked(a *Answer, referrers []string, now time.Time)
 				from = append(from, name)
 			}
 		}
-		if len(from) == 0 || len(from) > answerChain {
+		if len(from) == 0 || len(from) > maxAliases {
 			continue
 		}
 		if _, known := n.targets[t.Name]; !known && len(n.targets) >= maxTargets {
@@ -46,7 +46,7 @@ func (n *Names) learnTargetsLocked(a *Answer, referrers []string, now time.Time)
 		old := n.targets[t.Name]
 		if now.Before(old.until) {
 			for _, name := range old.from { // several services may share one host
-				if !slices.Contains(from, name) && len(from) < answerChain {
+				if !slices.Contains(from, name) && len(from) < maxAliases {
 					from = append(from, name)
 				}
 			}

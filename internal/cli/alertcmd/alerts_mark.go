@@ -55,13 +55,14 @@ var someAlerts = someArgs("at least one alert ID is required")
 
 // marksOf returns a copy of a mark for each ID.
 func marksOf(ids []string, m api.AlertMark) (marks []api.AlertMark) {
-	for _, m.ID = range ids {
+	for _, id := range ids {
+		m.ID = id
 		marks = append(marks, m)
 	}
 	return marks
 }
 
-// mark applies each of the marks. An unknown alert does not prevent that for the others.
+// mark acknowledges or mutes alerts. If one ID is unknown, it continues with the others.
 func (a *app) mark(cmd *cobra.Command, marks []api.AlertMark) error {
 	var errs []error
 	for _, m := range marks {

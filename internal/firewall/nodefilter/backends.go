@@ -111,7 +111,7 @@ func (f *Filter) refreshBackends(clients []netip.Addr) {
 		var elements []element
 		for _, w := range f.workloads.senders[client] {
 			for _, r := range w.egress {
-				if slices.Contains(r.Clients, client) && !f.workloads.displaced(w, client) {
+				if slices.Contains(r.Clients, client) && !f.workloads.isReassigned(w, client) {
 					elements = append(elements, backendElements(r, client)...)
 				}
 			}

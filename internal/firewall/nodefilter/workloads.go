@@ -176,12 +176,12 @@ func (ws *workloads) receiver(a netip.Addr) *workload {
 
 func (ws *workloads) claimed(a netip.Addr) bool { return ws.owner(a) != nil }
 
-// displaced reports whether a newer workload owns an address that w claims.
-func (ws *workloads) displaced(w *workload, a netip.Addr) bool {
+// isReassigned reports whether a newer workload owns an address that w claims.
+func (ws *workloads) isReassigned(w *workload, a netip.Addr) bool {
 	return slices.Index(ws.claims[a], w) > 0
 }
 
 // owned returns the addresses that a workload owns, sorted.
 func (ws *workloads) owned(w *workload) []netip.Addr {
-	return slices.DeleteFunc(w.ingress.Addrs(), func(a netip.Addr) bool { return ws.displaced(w, a) })
+	return slices.DeleteFunc(w.ingress.Addrs(), func(a netip.Addr) bool { return ws.isReassigned(w, a) })
 }

@@ -72,16 +72,21 @@ func peerText(words directory.Words, p *policy.Peer) string {
 		return cmp.Or(words.End(p.Network), p.DNSName, words.Node()+"s")
 	case p.NamespaceSelector == nil && isEmpty(p.PodSelector):
 		return words.Choose("every pod of its namespace", "every container")
-	case p.NamespaceSelector == nil, isEmpty(p.NamespaceSelector) && (isEmpty(p.PodSelector) || words.Containers()):
+	case p.NamespaceSelector == nil:
+		return podsText(words, p.PodSelector)
+	case isEmpty(p.NamespaceSelector) && (isEmpty(p.PodSelector) || words.Containers()):
 		return podsText(words, p.PodSelector)
 	case isEmpty(p.NamespaceSelector):
 		return podsText(words, p.PodSelector) + " of any namespace"
 	}
-	if s := p.NamespaceSelector; len(s.MatchLabels) == 1 && len(s.MatchExpressions) == 0 && s.MatchLabels[namespaceName] != "" {
+
+	namespace := p.NamespaceSelector.MatchLabels[namespaceName]
+	hasOneTerm := len(p.NamespaceSelector.MatchLabels)+len(p.NamespaceSelector.MatchExpressions) == 1
+	if namespace != "" && hasOneTerm {
 		if isEmpty(p.PodSelector) {
-			return words.Every(s.MatchLabels[namespaceName])
+			return words.Every(namespace)
 		}
-		return podsText(words, p.PodSelector) + " in " + s.MatchLabels[namespaceName]
+		return podsText(words, p.PodSelector) + " in " + namespace
 	}
 	return podsText(words, p.PodSelector) + " of the namespaces with " + metav1.FormatLabelSelector(p.NamespaceSelector)
 }

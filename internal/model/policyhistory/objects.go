@@ -12,8 +12,8 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// FirstObjectChange tells which list of changes a number belongs to. The generations of a daemon are numbered below it. Changes
-// of Kubernetes objects are numbered by their Unix time, which is above it.
+// FirstObjectChange separates two ranges of change numbers. The generations of a daemon are numbered below it. Changes of
+// Kubernetes objects are numbered by their Unix time, which is above it.
 const FirstObjectChange = 1_000_000_000
 
 // maxNamed limits the objects in the message of a change.
@@ -78,7 +78,8 @@ func withoutRediscovered(recorded []api.RecordedChange) (out []api.RecordedChang
 		count := len(r.Edits)
 		r.Edits = slices.DeleteFunc(slices.Clone(r.Edits), func(e api.RecordedEdit) bool {
 			object := api.RecordedEdit{Kind: e.Kind, Namespace: e.Namespace, Name: e.Name, Shadow: e.Shadow}
-			previous, known := latest[object], versions[version{object, e.Before}] // an unknown one means that a row was lost
+			previous := latest[object]
+			known := versions[version{object, e.Before}] // if the earlier text is unknown, the row of its edit was lost
 			latest[object] = e
 			versions[version{object, e.Before}], versions[version{object, e.After}] = true, true
 			if previous.Partial || e.Partial { // their texts cannot be compared
@@ -93,12 +94,13 @@ func withoutRediscovered(recorded []api.RecordedChange) (out []api.RecordedChang
 	return out
 }
 
-// WithKept continues Earlier with the changes that other nodes have seen before this node's first. They are given newest first.
-func WithKept(h api.ObjectHistory, kept []api.ObjectChange) api.ObjectHistory {
+// WithPeerChanges continues Earlier with the changes that other nodes saw before this node's first change. They are given
+// newest first.
+func WithPeerChanges(h api.ObjectHistory, fromPeers []api.ObjectChange) api.ObjectHistory {
 	own, first := h.Earlier, h.Since+1
 
-	// A new node finds all objects at its start, in several steps if their lists arrive one by one. That is no change if
-	// their real ones are known.
+	// A new node records the objects that it finds at its start as late creations, in several steps if their lists arrive
+	// one by one. The changes that other nodes saw replace those entries.
 	isFirstSight := func(c api.ObjectChange) bool {
 		return c.Late && !slices.ContainsFunc(c.Policies, func(e api.PolicyEdit) bool { return e.Before != "" })
 	}
@@ -110,17 +112,21 @@ func WithKept(h api.ObjectHistory, kept []api.ObjectChange) api.ObjectHistory {
 		first = own[n-1].Number
 	}
 
-	// The numbers of changes in quick succession run ahead of the clock, from which a new node takes its first one. The clocks
-	// of nodes differ too, so the time alone could repeat a change that this node has seen.
+	// A new node takes its first number from the clock, but changes in quick succession get numbers ahead of the clock. A change
+	// with a higher number can therefore be older than this node. Clocks differ too, so its edits must also be new to this node.
 	seen := slices.Concat(h.Changes, own)
-	kept = slices.DeleteFunc(slices.Clone(kept), func(c api.ObjectChange) bool {
-		repeats := func(o api.ObjectChange) bool {
-			return o.Time.Sub(c.Time).Abs() < maxSkew && slices.Equal(o.Policies, c.Policies) && slices.Equal(o.Modes, c.Modes)
+	fromPeers = slices.DeleteFunc(slices.Clone(fromPeers), func(c api.ObjectChange) bool {
+		if c.Number < first {
+			return false
 		}
-		return c.Number >= first && (!c.Time.Before(firstSight) || slices.ContainsFunc(seen, repeats))
+		repeats := func(o api.ObjectChange) bool {
+			sameEdits := slices.Equal(o.Policies, c.Policies) && slices.Equal(o.Modes, c.Modes)
+			return sameEdits && o.Time.Sub(c.Time).Abs() < maxSkew
+		}
+		return !c.Time.Before(firstSight) || slices.ContainsFunc(seen, repeats)
 	})
-	if len(kept) > 0 {
-		h.Earlier = slices.Concat(own, kept)
+	if len(fromPeers) > 0 {
+		h.Earlier = slices.Concat(own, fromPeers)
 	}
 	return h
 }
@@ -146,7 +152,7 @@ func ObjectChangeOf(r api.RecordedChange) api.ObjectChange {
 	return c
 }
 
-// appendEdit keeps one edit for each object. One that becomes a shadow, or ceases to be one, is recorded as a removal next
+// appendEdit keeps one edit for each object. A policy that becomes a shadow, or is promoted, is recorded as a removal next
 // to a creation.
 func appendEdit(list []api.PolicyEdit, e api.PolicyEdit) []api.PolicyEdit {
 	if len(list) == 0 || list[len(list)-1].PolicyName != e.PolicyName {

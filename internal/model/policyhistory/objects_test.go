@@ -8,7 +8,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 )
 
-func TestWithKept(t *testing.T) {
+func TestWithPeerChanges(t *testing.T) {
 	found := func(number uint64, before string) api.ObjectChange {
 		return api.ObjectChange{Number: number, Time: time.Unix(int64(number), 0), Late: true, Policies: []api.PolicyEdit{{Before: before}}}
 	}
@@ -27,7 +27,7 @@ func TestWithKept(t *testing.T) {
 		{"the first node", []api.ObjectChange{found(31, ""), found(30, "")}, nil, []uint64{31, 30}},
 	} {
 		var got []uint64
-		for _, c := range WithKept(api.ObjectHistory{Since: 31, Earlier: tt.own}, tt.kept).Earlier {
+		for _, c := range WithPeerChanges(api.ObjectHistory{Since: 31, Earlier: tt.own}, tt.kept).Earlier {
 			got = append(got, c.Number)
 		}
 		if !slices.Equal(got, tt.want) {
@@ -45,7 +45,7 @@ func TestChangeOfANewNodeHidesNoKeptOne(t *testing.T) {
 	kept := []api.ObjectChange{byEarlyClock, change("b", 34, 30), change("a", 33, 29), own, change("old", 20, 20)}
 
 	var got []uint64
-	for _, c := range WithKept(api.ObjectHistory{Since: 30, Changes: []api.ObjectChange{own}, Earlier: []api.ObjectChange{firstSight}}, kept).Earlier {
+	for _, c := range WithPeerChanges(api.ObjectHistory{Since: 30, Changes: []api.ObjectChange{own}, Earlier: []api.ObjectChange{firstSight}}, kept).Earlier {
 		got = append(got, c.Number)
 	}
 	if want := []uint64{34, 33, 20}; !slices.Equal(got, want) {

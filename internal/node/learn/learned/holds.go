@@ -14,7 +14,7 @@ type holdChange struct{ from, to flow.Hold }
 
 // SetHolds stores the result of a review of [Store.UnreviewedEdges]. It returns the local edges that have become
 // suspicious and have no decision.
-func (s *Store) SetHolds(reviewed []flow.Edge, holds map[flow.Key]flow.Hold) (news []flow.Edge) {
+func (s *Store) SetHolds(reviewed []flow.Edge, holds map[flow.Key]flow.Hold) (newlyHeld []flow.Edge) {
 	changes := holdChanges{}
 	for i := range reviewed {
 		if e := &reviewed[i]; e.Hold() != holds[e.Key] {

@@ -17,7 +17,8 @@ func (ob *Observer) Acknowledge(ctx context.Context, matches func(*flow.Edge) bo
 		if e.Denied() == 0 || !matches(e) {
 			continue
 		}
-		if !ob.Graph.Acknowledge(e, ordered.Later(now, e.Last)) { // the clock of another node may be ahead
+		stored := ob.Graph.Acknowledge(e, ordered.Later(now, e.Last)) // the clock of another node may be ahead
+		if !stored {
 			ob.log.Warn("call stays in review", "reason", "the graph is full", "edge", e.Key.String())
 		}
 	}
@@ -25,8 +26,8 @@ func (ob *Observer) Acknowledge(ctx context.Context, matches func(*flow.Edge) bo
 	ob.shareNow()
 }
 
-// followAcknowledgement copies the acknowledgement of an edge to this node's own record of it. That is then shared again as
-// soon as the call recurs, and outlasts the node on which the user acknowledged it.
+// followAcknowledgement copies the acknowledgement of an edge to this node's own record of that edge. This node then shares
+// the edge again as soon as the call recurs, and the acknowledgement outlasts the node on which the user gave it.
 func (ob *Observer) followAcknowledgement(e *flow.Edge) {
 	if e.Acknowledged.IsZero() {
 		return

@@ -105,7 +105,7 @@ func (ob *Observer) reportOpenCall(id string, open procinfo.ForeignCall) {
 		return
 	}
 	e := Event{call, ob.decide(&call), Lesson{Kind: flow.NewConnection, Process: procinfo.NameSidecar(open.Process, id)}}
-	e.Sighting, _ = ob.addToGraph(&call, &e.Ruling)
+	e.Sighting, _ = ob.addToGraph(&call, &e.Evaluation)
 	if _, known := ob.Graph.Edge(e.Sighting.Key); open.Guessed && !known {
 		return // the program may be a server that has closed its listener
 	}
@@ -115,7 +115,7 @@ func (ob *Observer) reportOpenCall(id string, open procinfo.ForeignCall) {
 
 	e.ClientMode = modeOfEnd(e.State, e.Sighting.Key.Client, call.Client)
 	e.ServerMode = modeOfEnd(e.State, e.Sighting.Key.Server, call.Server)
-	if outcome(&call, &e.Ruling, &e.Lesson) == policy.Deny {
+	if outcome(&call, &e.Evaluation, &e.Lesson) == policy.Deny {
 		// No end has blocked a connection that is open. The DNS response that allowed it may have expired, for example.
 		e.ClientMode, e.ServerMode = policy.Learn, policy.Learn
 	}

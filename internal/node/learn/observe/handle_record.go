@@ -16,8 +16,8 @@ func (ob *Observer) HandleRecord(id string, r flow.Record) {
 	if call.ends == reportedElsewhere {
 		return
 	}
-	ruling := ob.decide(&call)
-	lesson := ob.learn(&call, &ruling)
+	evaluation := ob.decide(&call)
+	lesson := ob.learn(&call, &evaluation)
 	if r.Event == flow.Usage && !lesson.counted && call.isEvidence() && ob.Relearns(lesson.Sighting.Key) {
 		// The kernel does not log a call that it has logged recently, so only its counter shows that the edge is in use.
 		r.Event = flow.NewConnection
@@ -28,7 +28,7 @@ func (ob *Observer) HandleRecord(id string, r flow.Record) {
 	if r.Late && !lesson.counted {
 		return // it was already reported
 	}
-	event := Event{call, ruling, lesson}
+	event := Event{call, evaluation, lesson}
 	findings := ob.detect(&event)
 	ob.report(&event, findings)
 }
@@ -51,8 +51,8 @@ type Call struct {
 	unknownSender bool // the packet came from the address of an ended pod
 }
 
-// Ruling is the result of evaluating policy for a call.
-type Ruling struct {
+// Evaluation is the result of evaluating policy for a call.
+type Evaluation struct {
 	State    *desired.Snapshot
 	Decision policy.Decision // regardless of modes
 	Waiver   flow.Waiver     // why the connection passed, if no lasting rule allows it
@@ -76,7 +76,7 @@ type Lesson struct {
 // Event is a record after the first three stages.
 type Event struct {
 	Call
-	Ruling
+	Evaluation
 	Lesson
 }
 
@@ -123,6 +123,6 @@ func opens(kind flow.Event) bool { return kind == flow.NewConnection || kind == 
 func isFrame(r *flow.Record) bool { return r.Event == flow.Spoof || r.Event == flow.Raw }
 
 // outcome returns the strictest of the kernel's verdict and those of both ends under their modes.
-func outcome(c *Call, r *Ruling, l *Lesson) policy.Verdict {
+func outcome(c *Call, r *Evaluation, l *Lesson) policy.Verdict {
 	return min(c.Record.Verdict, desired.Outcome(r.Decision, l.ClientMode, l.ServerMode))
 }

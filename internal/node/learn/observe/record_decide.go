@@ -13,10 +13,10 @@ import (
 const dnsPort = 53
 
 // decide evaluates policy once for all later stages.
-func (ob *Observer) decide(c *Call) Ruling {
+func (ob *Observer) decide(c *Call) Evaluation {
 	state := ob.desired.Snapshot().At(c.view)
 	decision := evaluate(state, c)
-	return Ruling{State: state, Decision: decision, Waiver: ob.waiver(state, c, decision)}
+	return Evaluation{State: state, Decision: decision, Waiver: ob.waiver(state, c, decision)}
 }
 
 // passedReporter reports whether a record is about connections that the reporting end has let pass.
@@ -86,7 +86,7 @@ func (ob *Observer) hasRules(p identity.Peer) bool {
 }
 
 // serverDrops reports whether a call has left its client for a server whose rules deny it. It may not even arrive there.
-func (ob *Observer) serverDrops(c *Call, r *Ruling) bool {
+func (ob *Observer) serverDrops(c *Call, r *Evaluation) bool {
 	server := c.Server
 	if len(c.Backends) > 0 {
 		server = identity.Peer{Kind: identity.Pod, Workload: c.Backends[0].Workload}

@@ -54,8 +54,8 @@ func (ob *Observer) OpenCalls(id string, open []flow.Record) (out []record.Call)
 		}
 
 		state := ob.desired.Snapshot().At(call.view)
-		ruling := Ruling{State: state, Decision: evaluate(state, &call)}
-		out = append(out, ob.recorded(&Event{call, ruling, Lesson{Kind: flow.NewConnection}}))
+		evaluation := Evaluation{State: state, Decision: evaluate(state, &call)}
+		out = append(out, ob.recorded(&Event{call, evaluation, Lesson{Kind: flow.NewConnection}}))
 	}
 	return out
 }

@@ -11,7 +11,7 @@ import (
 )
 
 // learn adds a call to the graph and, if it is allowed, to the baselines of the services that are learning.
-func (ob *Observer) learn(c *Call, r *Ruling) Lesson {
+func (ob *Observer) learn(c *Call, r *Evaluation) Lesson {
 	l := Lesson{Kind: c.Record.Event, Sighting: flow.Sighting{Key: c.key()}}
 	if c.isEvidence() {
 		l.Sighting, l.counted = ob.addToGraph(c, r)
@@ -45,7 +45,7 @@ func (c *Call) isEvidence() bool {
 }
 
 // addToGraph adds a call to its edges, and reports whether it counts there.
-func (ob *Observer) addToGraph(c *Call, r *Ruling) (flow.Sighting, bool) {
+func (ob *Observer) addToGraph(c *Call, r *Evaluation) (flow.Sighting, bool) {
 	allowed, denied := splitLookups(c, r.State)
 	record := c.Record
 	record.Waiver = r.Waiver

@@ -123,7 +123,7 @@ func (ob *Observer) caseOf(e *Event, findings Findings) alert.Case {
 
 // answered reports whether the connection passed and was not refused, according to its reporting end.
 func (e *Event) answered() bool {
-	passed := outcome(&e.Call, &e.Ruling, &e.Lesson) != policy.Deny
+	passed := outcome(&e.Call, &e.Evaluation, &e.Lesson) != policy.Deny
 	return passed && e.reporter != nil && e.Server.Kind == identity.Pod && e.reporter.Accepted(&e.Record)
 }
 

@@ -34,7 +34,7 @@ func (ob *Observer) addTransfers(w *identity.Workload, v dataplane.Volume) uint6
 			if c.ends != running {
 				continue
 			}
-			seen, counted := ob.addToGraph(&c, &Ruling{State: ob.desired.Snapshot()}) // bytes need no decision
+			seen, counted := ob.addToGraph(&c, &Evaluation{State: ob.desired.Snapshot()}) // bytes need no decision
 			if !counted {
 				continue
 			}

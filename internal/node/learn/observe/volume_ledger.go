@@ -38,14 +38,14 @@ func (w week) until() time.Time {
 // exchangeLocked merges the volumes of a service with the ledger, to which it adds only days with a significant increase.
 func (v *volumes) exchangeLocked(service string, past *alert.Volumes) {
 	kept := v.kept.Get(service)
-	var news week
+	var updates week
 	for i, d := range past.Days {
 		if d.Most >= minKeptVolume && (d.Day > kept[i].Day || (d.Day == kept[i].Day && d.Most > kept[i].Most+kept[i].Most/10)) {
-			news[i] = d
+			updates[i] = d
 		}
 	}
-	if news != (week{}) {
-		v.kept.Add(service, news)
+	if updates != (week{}) {
+		v.kept.Add(service, updates)
 	}
 	past.Days = kept.with(past.Days)
 }

@@ -76,7 +76,10 @@ func (r *Recorder) changesBackward(yield func(api.RecordedChange) bool) {
 			}
 			for _, line := range slices.Backward(slices.Collect(bytes.Lines(text))) {
 				var c api.RecordedChange
-				if json.Unmarshal(line, &c) != nil || !yield(c) {
+				if err := json.Unmarshal(line, &c); err != nil {
+					return
+				}
+				if !yield(c) {
 					return
 				}
 			}
@@ -93,7 +96,8 @@ type search struct {
 
 // revert goes back to the state before a change, and ends the inquiries that the change answers.
 func (s *search) revert(c api.RecordedChange) {
-	// The time of a change is rounded down, and that of an expiry is the rule's.
+	// The time of a change is rounded down to a millisecond, and an expiry is recorded at the rule's deadline. The states
+	// are therefore taken a millisecond before and after the recorded time.
 	after := s.set.At(c.Time.Add(time.Millisecond))
 	s.revertPolicies(c.Edits)
 	before := s.set.At(c.Time.Add(-time.Millisecond))
@@ -138,22 +142,24 @@ func (s *search) revertPolicies(edits []api.RecordedEdit) {
 	for _, e := range edits {
 		key := policy.Key{Kind: e.Kind, Namespace: e.Namespace, Name: e.Name}
 		inScope := func(q *inquiry) bool { return e.Namespace == "" || e.Namespace == q.workload.Namespace }
-		switch {
-		case e.What == "" || e.What == "expired" || e.Shadow || !slices.ContainsFunc(s.pending, inScope):
-		case e.What == "created":
-			created = append(created, key)
-		default:
-			if p, ok := parseEdit(e, e.Before); ok {
-				earlier = append(earlier, p)
-				continue
-			}
-
-			// Without the earlier text, the cause stays unknown wherever the policy may have applied.
-			without := s.set.Without(key)
-			s.pending = slices.DeleteFunc(s.pending, func(q *inquiry) bool {
-				return inScope(q) && (e.What == "removed" || !without.SameFor(s.set, q.workload))
-			})
+		changesText := e.What != "" && e.What != "expired"
+		if !changesText || e.Shadow || !slices.ContainsFunc(s.pending, inScope) {
+			continue
 		}
+		if e.What == "created" {
+			created = append(created, key)
+			continue
+		}
+		if p, ok := parseEdit(e, e.Before); ok {
+			earlier = append(earlier, p)
+			continue
+		}
+
+		// Without the earlier text, the cause stays unknown wherever the policy may have applied.
+		without := s.set.Without(key)
+		s.pending = slices.DeleteFunc(s.pending, func(q *inquiry) bool {
+			return inScope(q) && (e.What == "removed" || !without.SameFor(s.set, q.workload))
+		})
 	}
 	if len(created)+len(earlier) == 0 {
 		return

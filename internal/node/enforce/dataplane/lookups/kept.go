@@ -66,16 +66,16 @@ func (h *NameLog) addToLedger(records map[string]*Record) {
 			continue
 		}
 		known := h.kept.Get(service)
-		news := own.clone()
-		isNews := (own.StartSeen && !known.StartSeen) || own.Started.Sub(known.Started) >= refreshEvery
+		updates := own.clone()
+		isUpdated := (own.StartSeen && !known.StartSeen) || own.Started.Sub(known.Started) >= refreshEvery
 		for _, list := range outcomes {
-			maps.DeleteFunc(*list(news), func(name string, last time.Time) bool {
+			maps.DeleteFunc(*list(updates), func(name string, last time.Time) bool {
 				return last.Sub((*list(&known))[name]) < refreshEvery || known.Started.Sub(last) > keepFor
 			})
-			isNews = isNews || len(*list(news)) > 0
+			isUpdated = isUpdated || len(*list(updates)) > 0
 		}
-		if isNews {
-			h.kept.Add(service, *news)
+		if isUpdated {
+			h.kept.Add(service, *updates)
 		}
 	}
 }
