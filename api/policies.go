@@ -190,5 +190,6 @@ type PreviewRow struct {
 	Reason string `json:"reason"`
 	Rule   string `json:"rule,omitempty"` // the deciding rule, if any
 
-	Already bool `json:"already,omitempty"` // in Denies: the active policies deny it too
+	Already      bool `json:"already,omitempty"`      // in Denies: the active policies deny it too
+	SharedCounts bool `json:"sharedCounts,omitempty"` // the counts and times are those of all outside clients of the port
 }

@@ -183,13 +183,15 @@ type Edge struct {
 	Side     string    `json:"side,omitempty"` // the end whose policy decides: egress or ingress
 	Rule     string    `json:"rule,omitempty"` // the deciding rule; empty for the default verdict
 	Reason   string    `json:"reason,omitempty"`
+
+	SharedCounts bool `json:"sharedCounts,omitempty"` // the counts and times are those of all outside clients of the port
 }
 
 // EdgeOfRow converts a row of the daemon's preview.
 func EdgeOfRow(r *api.PreviewRow) Edge {
 	return Edge{
 		Client: r.Client, Server: r.Server, Protocol: r.Protocol, Port: r.Port, Count: r.Count, Denied: r.Denied,
-		Names: r.Names, First: r.First, Last: r.Last, Rule: r.Rule, Reason: r.Reason,
+		Names: r.Names, First: r.First, Last: r.Last, Rule: r.Rule, Reason: r.Reason, SharedCounts: r.SharedCounts,
 	}
 }
 
@@ -200,6 +202,9 @@ func seenText(e Edge) string {
 	}
 	if !e.Last.IsZero() {
 		text += fmt.Sprintf(", last %s ago", Age(e.Last))
+	}
+	if e.SharedCounts {
+		return "all outside clients together: " + text
 	}
 	return text
 }

@@ -22,6 +22,13 @@ func TestPreviewNamesOutsideServer(t *testing.T) {
 	}
 }
 
+func TestSeenTextOfSharedCounts(t *testing.T) {
+	row := api.PreviewRow{Edge: api.Edge{Client: "198.51.100.8", Count: 9}, SharedCounts: true}
+	if got, want := seenText(EdgeOfRow(&row)), "all outside clients together: seen 9 times"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
 func TestLongPreview(t *testing.T) {
 	var p api.Preview
 	for i := range LongReport + 2 {

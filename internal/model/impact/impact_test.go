@@ -132,6 +132,23 @@ spec: {podSelector: {}, isolate: false, egress: [{action: Deny, to: [{ipBlock: {
 	}
 }
 
+func TestPreviewOfOneOutsideClient(t *testing.T) {
+	const deny = `apiVersion: bulkhead.dev/v1alpha1
+kind: Policy
+metadata: {name: block, namespace: shop}
+spec: {podSelector: {}, isolate: false, ingress: [{action: Deny, from: [{ipBlock: {cidr: 198.51.100.8/32}}]}]}`
+	e := callToCart("web")
+	e.Client = flow.End{Kind: identity.World}
+	e.Addrs.Items = []flow.Seen[netip.Addr]{{What: netip.MustParseAddr("198.51.100.7")}, {What: netip.MustParseAddr("198.51.100.8")}}
+
+	s := shopState(t, api.ApplyRequest{Mode: "enforce", Services: []string{"shop/cart"}})
+	plan := planOf(t, s, api.ApplyRequest{Files: []api.File{{Name: "block.yaml", Data: deny}}})
+	got := Of(plan, &Evidence{View: s.View, Edges: []flow.Edge{e}}, "").Breaks
+	if len(got) != 1 || got[0].Client != "198.51.100.8" || !got[0].SharedCounts {
+		t.Errorf("got %+v, want a call from 198.51.100.8 with the counts of both clients", got)
+	}
+}
+
 func TestPreviewOfEvidence(t *testing.T) {
 	s := shopState(t, api.ApplyRequest{})
 	p := planOf(t, s, api.ApplyRequest{Files: cartAdmits("web"), Mode: "enforce"})

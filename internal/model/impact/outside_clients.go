@@ -48,6 +48,7 @@ func (c *comparison) byClient(row api.PreviewRow, e simulate.Edge, now *simulate
 	if len(DeniedClients(&c.next, e)) == 0 {
 		return []api.PreviewRow{row}
 	}
+	row.SharedCounts = true
 	clients := e.Clients
 	for i, client := range clients {
 		e.Clients = clients[i : i+1]
