@@ -12,8 +12,11 @@ import (
 func (a *app) rules() *cobra.Command {
 	var guard bool
 	cmd := &cobra.Command{
-		Use:               "rules WORKLOAD",
-		Short:             "Print a workload's nftables rules, annotated with peer names",
+		Use:   "rules WORKLOAD",
+		Short: "Print a workload's nftables rules, annotated with peer names",
+		Long: `Print a workload's nftables rules in the syntax of "nft list", annotated with peer names.
+
+The output is for reading. "nft -f" cannot load it, because some rules look up raw header fields in sets of another type.`,
 		Args:              cli.ArgCount("WORKLOAD", 1),
 		ValidArgsFunction: a.OneOf(a.WorkloadNames),
 		RunE: func(cmd *cobra.Command, args []string) error {
