@@ -206,5 +206,7 @@ type Edge struct {
 	admitted Addresses // the addresses in Clients that the current policies allow
 	closed   bool      // the edge was allowed for a while and is denied again, but no connection has been denied yet
 
+	causeEnded bool // the event was reported after the rules had changed, so it does not tell which of them blocked it
+
 	by [3]uint64 // connection counts, indexed by the policy.Direction of the reporting end (0 if unknown)
 }

@@ -121,6 +121,7 @@ func (a *Alert) explainDenial(c *Case, k flow.Key) {
 	}
 	dir, side := denyingSide(c)
 	if dir == 0 { // neither end denies it
+		a.edge.causeEnded = true
 		a.Reason = attempt() + " by rules that have since changed; the current policies allow it"
 		a.Advice = "no action is needed unless it continues; in that case, run: " + a.explain(k)
 		return

@@ -40,6 +40,39 @@ func TestReevaluateWithQuarantines(t *testing.T) {
 	}
 }
 
+// TestDropCountedAfterLift verifies that a drop which is read just after a lift does not put the blame on policy.
+func TestDropCountedAfterLift(t *testing.T) {
+	now := time.Now()
+	n := nodetest.New(t, t.TempDir(), &now)
+	n.Alerts.List.Now = func() time.Time { return now }
+	quarantine, err := state.QuarantineSet("shop", "a test")
+	if err != nil {
+		t.Fatal(err)
+	}
+	drop := func(repeat bool) {
+		now = now.Add(time.Second)
+		n.Observer.HandleRecord("web-1", flow.Record{Time: now, Workload: "web-1", Event: flow.Denied, Direction: policy.Egress,
+			Verdict: policy.Deny, Count: 1, Repeat: repeat, Protocol: identity.TCP, Port: 443,
+			Client: netip.MustParseAddr("10.88.0.2"), Server: netip.MustParseAddr("198.51.100.7")})
+		sentences(n, &now)
+	}
+
+	n.Desired.Quarantine("web-1", quarantine)
+	n.Alerting.Reevaluate()
+	drop(false)
+	n.Desired.Quarantine("web-1", nil)
+	drop(true)
+	n.Alerting.Reevaluate()
+
+	list := n.Alerts.List.List()
+	if len(list) != 1 {
+		t.Fatalf("got %d alerts, want one", len(list))
+	}
+	if e := list[0].Details.Edges[0]; e.Count != 2 || !e.Quarantined || e.Passed.IsZero() {
+		t.Errorf("got %+v, want two connections that a quarantine blocked, of a call that passes now", e)
+	}
+}
+
 // TestReevaluateWithOwnResolver verifies that a call to "dns" is evaluated for the resolver of its client, and not for that of
 // another workload.
 func TestReevaluateWithOwnResolver(t *testing.T) {
