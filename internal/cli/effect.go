@@ -27,13 +27,16 @@ var effectLabels = map[Tense]map[terminal.Tone]string{
 	Made:     {terminal.Gain: "Now allowed: ", terminal.Loss: "No longer allowed: "},
 }
 
+// caveatLabels replace them after a change whose calls may not follow the permission.
+var caveatLabels = map[terminal.Tone]string{terminal.Gain: "Allowed at one end: ", terminal.Loss: "Denied by policy: "}
+
 // EffectLine describes the permissions that one end gains or loses.
 type EffectLine struct {
 	Tone   terminal.Tone // Gain, Loss, or none for a remark on the list
 	Text   string
 	Detail bool // another line has the same calls, at their client
 
-	NotBlocked string // see [api.PermissionChange]
+	Caveat string // why the calls may not follow the permission: NotBlocked or DeniedByPeer of an [api.PermissionChange]
 }
 
 // maxEffectLines is the number of gains and losses beyond which [PrintEffect] prints them as details.
@@ -56,8 +59,8 @@ func PrintEffect(v View, e *api.Effect, t Tense) {
 // PrintEffectLines prints lines of [EffectLines], however many there are.
 func PrintEffectLines(v View, lines []EffectLine, t Tense) {
 	for _, l := range lines {
-		if t == Made && l.NotBlocked != "" {
-			v.DetailIf(l.Detail).Toned(terminal.Warning, "Denied by policy: ", "%s; %s", l.Text, v.Invoked(l.NotBlocked))
+		if t == Made && l.Caveat != "" {
+			v.DetailIf(l.Detail).Toned(terminal.Warning, caveatLabels[l.Tone], "%s; %s", l.Text, v.Invoked(l.Caveat))
 		} else {
 			v.DetailIf(l.Detail).Toned(l.Tone, effectLabels[t][l.Tone], "%s", l.Text)
 		}

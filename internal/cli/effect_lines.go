@@ -20,7 +20,7 @@ func EffectLines(p Platform, e *api.Effect) (lines []EffectLine) {
 	}
 	add := func(tone terminal.Tone, changes []api.PermissionChange, isDetail bool) {
 		for _, g := range groupPeers(changes, tone) {
-			lines = append(lines, EffectLine{tone, quote.Text(g.String()), isDetail, quote.Text(g.notBlocked)})
+			lines = append(lines, EffectLine{tone, quote.Text(g.String()), isDetail, quote.Text(g.caveat)})
 		}
 	}
 	calls, repeated := splitRepeated(shownChanges(p, e.Changes))
@@ -109,7 +109,7 @@ type peerGroup struct {
 type changedEnd struct {
 	service, direction, ports string
 	temporary                 bool
-	notBlocked                string
+	caveat                    string
 }
 
 type changedPeer struct {
@@ -123,9 +123,9 @@ type changedPeer struct {
 func groupPeers(changes []api.PermissionChange, tone terminal.Tone) (groups []*peerGroup) {
 	byEnd := map[changedEnd]*peerGroup{}
 	for _, c := range changes {
-		ports, notBlocked := c.Gains, ""
+		ports, caveat := c.Gains, c.DeniedByPeer
 		if tone == terminal.Loss {
-			ports, notBlocked = c.Loses, c.NotBlocked
+			ports, caveat = c.Loses, c.NotBlocked
 		}
 		if ports == "" {
 			continue
@@ -138,7 +138,7 @@ func groupPeers(changes []api.PermissionChange, tone terminal.Tone) (groups []*p
 			ports, peer.spared = portset.All.Text(), spared
 		}
 
-		end := changedEnd{c.Service, c.Direction, ports, c.Temporary, notBlocked}
+		end := changedEnd{c.Service, c.Direction, ports, c.Temporary, caveat}
 		g := byEnd[end]
 		if g == nil {
 			g = &peerGroup{changedEnd: end}

@@ -38,6 +38,7 @@ func Between(view *identity.View, before, after *policy.Set, modes *state.Modes,
 		versions = append(versions, [2]*policy.Set{before.At(at), after.At(at)})
 	}
 
+	current := after.At(now)
 	done := map[*effect.Party]bool{}
 	for _, subject := range u.Affected(before, after) {
 		if done[subject] {
@@ -53,8 +54,10 @@ func Between(view *identity.View, before, after *policy.Set, modes *state.Modes,
 			}
 		}
 
+		rows := rowsOf(u, changes)
+		markDeniedByPeer(u, rows, changes, current)
 		why := whyNotBlocked(u, subject, modes)
-		for _, row := range slices.Concat(rowsOf(u, changes), lookupRows(u, subject, versions)) {
+		for _, row := range slices.Concat(rows, lookupRows(u, subject, versions)) {
 			if row.Loses != "" {
 				row.NotBlocked = why
 			}

@@ -1,0 +1,35 @@
+package impact
+
+import (
+	"fmt"
+	"net/netip"
+	"testing"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/modeltest"
+)
+
+func TestGainThatThePeerDenies(t *testing.T) {
+	ix := identity.NewIndex("n1")
+	db := modeltest.Workload("shop/db")
+	db.Addrs = []netip.Addr{netip.MustParseAddr("10.9.9.9")}
+	ix.Upsert(db)
+	ix.Upsert(modeltest.Workload("shop/web"))
+
+	const header = "apiVersion: bulkhead.dev/v1alpha1\nkind: Policy\nmetadata: {name: %[1]s, namespace: shop}\n" +
+		"spec: {podSelector: {matchLabels: {app: %[1]s}}, %[2]s}\n---\n"
+	const toDB = "egress: [{to: [{podSelector: {matchLabels: {app: db}}}], ports: [{port: 80}, {port: 81}]}]"
+	for ingress, want := range map[string]string{
+		"":                      "the policies of shop/db still deny them",
+		"{ports: [{port: 80}]}": "the policies of shop/db still deny some of them",
+		"{}":                    "",
+	} {
+		server := fmt.Sprintf(header, "db", "policyTypes: [Ingress], ingress: ["+ingress+"]")
+		before := modeltest.Set(t, server+fmt.Sprintf(header, "web", "policyTypes: [Egress]"))
+		after := modeltest.Set(t, server+fmt.Sprintf(header, "web", "policyTypes: [Egress], "+toDB))
+		if got := Between(ix.View(), before, after, nil, time.Now()).Changes; len(got) != 1 || got[0].DeniedByPeer != want {
+			t.Errorf("ingress [%s]: got %+v, want one gain with %q", ingress, got, want)
+		}
+	}
+}
