@@ -51,6 +51,7 @@ func (p *player) respond(args []string) {
 // endResponse checks an active response, and its end. With keep, the user sets the mode enforce before that.
 func (p *player) endResponse(t *turn, client *service, id string, keep bool) {
 	during := p.observe(matrix{})
+	p.between = append(p.between, during)                                      // the history shows the calls that the response has blocked
 	p.flight.closeIf(func(s *stream) bool { return s.verdict(during) != yes }) // the response has ended them
 	p.checkLaw(7, func(k *checker) {
 		for _, x := range sortedCalls(k.observed) {
