@@ -19,7 +19,7 @@ func (o *Object) readManager(metadata objectFields) {
 	var latest time.Time
 	for _, e := range entries {
 		if e.Subresource == "" && e.FieldsV1 != nil {
-			o.owned += len(e.FieldsV1.Raw)
+			o.owned += len(e.FieldsV1.GetRawBytes())
 		}
 		if e.Subresource != "" || e.Time == nil || e.Time.Time.Before(latest) {
 			continue
