@@ -145,6 +145,15 @@ func compareObjects(path string, want, got object) (out []changedValue) {
 			out = append(out, compareValues(path+"."+key, want[key], got[key])...)
 		}
 	}
+
+	// The first rules of a direction are a new key too, but they change the meaning of a policy.
+	if strings.HasSuffix(path, ".spec") {
+		for _, direction := range directions {
+			if _, existed := want[direction]; !existed {
+				out = append(out, compareValues(path+"."+direction, nil, got[direction])...)
+			}
+		}
+	}
 	return out
 }
 

@@ -36,6 +36,7 @@ func TestCompareJSON(t *testing.T) {
 		{"another command", `{"next":"bulkhead protect"}`, `{"next":"bulkhead status"}`, []string{".next"}},
 		{"another policy in JSON", `{"yaml":"{\"apiVersion\":\"v1\"}"}`, `{"yaml":"{\"apiVersion\":\"v2\"}"}`, []string{".yaml[].apiVersion"}},
 		{"another policy", `{"yaml":"apiVersion: v1\nspec: {a: 1}"}`, `{"yaml":"apiVersion: v1\nspec: {a: 2}"}`, []string{".yaml[].spec.a"}},
+		{"the first rule of a policy", `{"spec":{}}`, `{"spec":{"egress":[{}]}}`, []string{".spec.egress[]"}},
 		{"objects instead of sentences", `{"notes":["db has no policy yet"]}`, `{"notes":[{"text":"db has no policy"}]}`, []string{".notes[]"}},
 		{"another type of a count", `{"count":2}`, `{"count":"2"}`, []string{".count"}},
 		{"fewer passed tests", `[{"file":"a","passed":3,"failed":[]}]`, `[{"file":"a","passed":0,"failed":[]}]`, []string{"[].passed"}},
