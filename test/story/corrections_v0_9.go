@@ -325,6 +325,10 @@ var correctionsOfV09 = []*correction{
 	},
 	{
 		since: "v0.9.0", commands: "`protect --close-node`",
+		result: "It no longer waits for a service that `protect` does not list, such as one that was renamed.",
+	},
+	{
+		since: "v0.9.0", commands: "`protect --close-node`",
 		result: "The time for which a service with probes waits excludes the time in which its daemon was down.",
 	},
 	{

@@ -36,8 +36,11 @@ func (r *Run) openToNode() (services []string) {
 func (r *Run) PlanCloseNode(ctx context.Context, now *Facts) (Plan, error) {
 	plan, err := r.planNodes(ctx, now, r.openToNode())
 	plan.Steps = append(r.discardNodeShadows(now), plan.Steps...)
-	for _, x := range r.exposure.Services {
-		if x.OpenToNode && r.Opts.Selects(x.Service) && (x.Mode != enforceMode || !x.Ingress.Isolated) {
+
+	// The exposure also lists services that have gone, which no run of protect accepts.
+	for _, s := range r.Report.Services {
+		x := r.exposures[s.Name]
+		if x != nil && x.OpenToNode && (x.Mode != enforceMode || !x.Ingress.Isolated) {
 			plan.Waitf("", "%s stays open to its %s: the calls to it are not enforced yet; first run: %s",
 				r.Facts.Words.Name(x.Service), r.Facts.Words.Node(), r.Facts.Suggest(advice.Protect, command.Protect(x.Service), x.Service))
 		}
