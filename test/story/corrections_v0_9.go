@@ -506,7 +506,10 @@ func (d difference) omitsOpenDirection() bool {
 	omitted := filter(d.previous.Questions, func(q question) bool {
 		return !slices.ContainsFunc(d.current.Questions, func(asked question) bool { return asked.ID == q.ID })
 	})
-	isOther := func(q question) bool { return !strings.HasPrefix(q.Text, "No policy restricts the calls ") }
+	isOther := func(q question) bool {
+		inEarlierWords := strings.Contains(q.Text, "Narrow it? No policy isolates its ") // those of v0.7.0
+		return !inEarlierWords && !strings.HasPrefix(q.Text, "No policy restricts the calls ")
+	}
 	if len(omitted) == 0 || slices.ContainsFunc(omitted, isOther) {
 		return false
 	}
