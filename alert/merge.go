@@ -117,7 +117,9 @@ func (e *Edge) merge(o Edge) {
 	reported := e.by[0] + max(e.by[policy.Egress], e.by[policy.Ingress])
 	e.Count = max(e.Count, o.Count, reported)
 	e.FirstLetThrough, e.LastLetThrough = e.events().with(o.events()).letThrough()
-	if o.Last.After(e.Last) && !o.causeEnded {
+	hasNewerCause := !o.causeEnded && (e.causeEnded || o.Last.After(e.Last))
+	if hasNewerCause {
+		e.causeEnded = false
 		e.Quarantined = o.Quarantined
 		e.AlsoQuarantined = o.AlsoQuarantined
 		e.DeniedByRule = o.DeniedByRule

@@ -9,6 +9,18 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/identity"
 )
 
+func TestLateDropKeepsItsCauseInAnyOrder(t *testing.T) {
+	blocked := Edge{Last: time.Unix(1, 0), Quarantined: true}
+	late := Edge{Last: time.Unix(2, 0), causeEnded: true}
+	for _, edges := range [][2]Edge{{blocked, late}, {late, blocked}} {
+		e := edges[0]
+		e.merge(edges[1])
+		if !e.Quarantined || e.causeEnded {
+			t.Errorf("%+v: got %+v, want the quarantine as its cause", edges, e)
+		}
+	}
+}
+
 func TestAdviceAroundQuarantines(t *testing.T) {
 	db := Edge{Server: "shop/db", Protocol: identity.TCP, Port: 5432}
 	cache := Edge{Server: "shop/cache", Protocol: identity.TCP, Port: 6379, Quarantined: true}

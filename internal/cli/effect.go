@@ -44,7 +44,7 @@ const maxEffectLines = 20
 
 // PrintEffect prints an effect, which may be nil. The end of a long one is a detail.
 func PrintEffect(v View, e *api.Effect, t Tense) {
-	lines := EffectLines(v.Platform, e)
+	lines := EffectLines(v.Platform, e, t)
 	changes := 0
 	for i, l := range lines {
 		if l.Tone != "" && !l.Detail {

@@ -35,7 +35,7 @@ func TestEffectLines(t *testing.T) {
 			"calls to shop/db from shop/web on TCP/80, for a limited time"},
 	} {
 		var got []string
-		for _, line := range EffectLines(Platform{}, &api.Effect{Changes: c.changes}) {
+		for _, line := range EffectLines(Platform{}, &api.Effect{Changes: c.changes}, Made) {
 			got = append(got, line.Text)
 		}
 		if text := strings.Join(got, "\n"); text != c.want {

@@ -325,7 +325,7 @@ var correctionsOfV09 = []*correction{
 	},
 	{
 		since: "v0.9.0", commands: "`protect --close-node`",
-		result: "It no longer waits for a service that `protect` does not list, such as one that was renamed.",
+		result: "It no longer waits for the enforcement of a service that `protect` does not list, such as one that was renamed.",
 	},
 	{
 		since: "v0.9.0", commands: "`protect --close-node`",

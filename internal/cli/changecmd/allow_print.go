@@ -32,7 +32,8 @@ type Decided struct {
 
 // PrintPatch prints the effect of "allow" or "deny".
 func PrintPatch(v cli.View, o Decided) {
-	cli.PrintEffectLines(v, cli.EffectLines(v.Platform, &o.Effect), cli.Tense(o.Active && !o.Prompted))
+	tense := cli.Tense(o.Active && !o.Prompted)
+	cli.PrintEffectLines(v, cli.EffectLines(v.Platform, &o.Effect, tense), tense)
 	cli.PrintRows(v, "breaks", o.Breaks)
 	cli.PrintRows(v, "denies", o.Denies)
 	if len(o.Releases) > 0 {

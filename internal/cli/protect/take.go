@@ -102,8 +102,8 @@ func (r *run) checkUnchanged(ctx context.Context, b rollout.Batch, p api.Preview
 		return cli.Refused("the change would now %s"+again, impact.Describe(unintended[0], r.Facts.Words.End))
 	}
 
-	shown := cli.EffectLines(r.env.Platform(), gainsOf(b.Preview.Effect))
-	for _, line := range cli.EffectLines(r.env.Platform(), gainsOf(p.Effect)) {
+	shown := cli.EffectLines(r.env.Platform(), gainsOf(b.Preview.Effect), cli.Proposed)
+	for _, line := range cli.EffectLines(r.env.Platform(), gainsOf(p.Effect), cli.Proposed) {
 		if !slices.Contains(shown, line) && b.Steps[0].Action != rollout.StartTrial { // a trial is open toward any new workload
 			return cli.Refused("the change now has another effect (it allows %s)"+again, line.Text)
 		}

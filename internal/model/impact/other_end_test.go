@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/modeltest"
 )
@@ -31,5 +32,20 @@ func TestGainThatThePeerDenies(t *testing.T) {
 		if got := Between(ix.View(), before, after, nil, time.Now()).Changes; len(got) != 1 || got[0].DeniedByPeer != want {
 			t.Errorf("ingress [%s]: got %+v, want one gain with %q", ingress, got, want)
 		}
+	}
+}
+
+func TestGainThatOnlyAModeLetsPass(t *testing.T) {
+	const egress = `apiVersion: bulkhead.dev/v1alpha1
+kind: Policy
+metadata: {name: old, namespace: shop}
+spec: {podSelector: {matchLabels: {app: old}}, policyTypes: [Egress], egress: [%s]}`
+	const toCart = "{to: [{podSelector: {matchLabels: {app: cart}}}]}"
+	s := shopState(t, api.ApplyRequest{Files: append(cartAdmits("web"), api.File{Name: "old.yaml", Data: fmt.Sprintf(egress, "")})})
+	plan := planOf(t, s, api.ApplyRequest{Files: []api.File{{Name: "old.yaml", Data: fmt.Sprintf(egress, toCart)}}})
+
+	const want = "the policies of shop/cart still deny them, but mode learn lets them pass"
+	if got := Permissions(plan, s.View).Changes; len(got) != 1 || got[0].DeniedByPeer != want {
+		t.Errorf("got %+v, want one gain with %q", got, want)
 	}
 }

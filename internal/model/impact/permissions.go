@@ -55,7 +55,7 @@ func Between(view *identity.View, before, after *policy.Set, modes *state.Modes,
 		}
 
 		rows := rowsOf(u, changes)
-		markDeniedByPeer(u, rows, changes, current)
+		markDeniedByPeer(u, rows, changes, current, modes)
 		why := whyNotBlocked(u, subject, modes)
 		for _, row := range slices.Concat(rows, lookupRows(u, subject, versions)) {
 			if row.Loses != "" {
