@@ -27,9 +27,10 @@ func TestFooterChecksNodesAgain(t *testing.T) {
 	b.until("a later clock", `(now => Date.now = () => now() + 3600_000)(Date.now)`)
 	b.shows("footer", " ago")
 	b.view("idle")
-	if got := time.Duration(maxAge.Load()); got < time.Hour {
-		t.Errorf("an idle map accepts reports for %v, want an hour", got)
-	}
+	wait.Until(t, "a request that accepts reports for an hour", func() (any, bool) {
+		got := time.Duration(maxAge.Load())
+		return got, got >= time.Hour
+	})
 
 	b.click("Other ")
 	b.shows("footer", "checked recently")
