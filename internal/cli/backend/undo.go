@@ -27,6 +27,29 @@ func (b *Cluster) planUndo(ctx context.Context, r api.ApplyRequest) (*plan, erro
 	if t == nil {
 		return nil, err
 	}
+	t.Try = func(n uint64) error { return b.tryUndo(ctx, n) }
+	return b.planReversal(ctx, t, r)
+}
+
+// tryUndo returns the error with which the undo of a change of objects would be refused.
+func (b *Cluster) tryUndo(ctx context.Context, n uint64) error {
+	t, err := b.findTarget(ctx, n)
+	if t == nil {
+		return cmp.Or(err, policyhistory.Unknown(n))
+	}
+	p, err := b.planReversal(ctx, t, api.ApplyRequest{Do: api.DoUndo, Change: n})
+	if err != nil {
+		return err
+	}
+	edits, err := b.edits(ctx, p)
+	if err != nil {
+		return err
+	}
+	_, err = b.check(ctx, edits)
+	return err
+}
+
+func (b *Cluster) planReversal(ctx context.Context, t *target, r api.ApplyRequest) (*plan, error) {
 	p := &plan{undo: &reversal{target: t}, warnings: t.Promotions()}
 
 	names, changes, err := b.revertedPolicies(ctx, t)

@@ -65,6 +65,23 @@ func TestUndoNamesConflict(t *testing.T) {
 	c.awaitPolicies("later enforce kubernetes web")
 }
 
+func TestConflictAdvisesOnlyAnUndoThatWorks(t *testing.T) {
+	c := newCluster(t)
+	var changes []uint64
+	for _, client := range []string{"api", "web"} {
+		changes = append(changes, c.apply(api.ApplyRequest{Files: files(dbPolicy("db", client, ""))}).Change)
+	}
+	deletion := c.apply(api.ApplyRequest{Do: api.DoDelete, Files: files(dbPolicy("db", "web", ""))})
+	again := c.apply(api.ApplyRequest{Files: files(dbPolicy("db", "mq", ""))})
+	c.wantRefusal(undoing(changes[1]), "revert the latest of them first: "+command.Undo(again.Change).String())
+
+	c.apply(undoing(again.Change))
+	c.wantRefusal(undoing(changes[1]), "to revert that one first: "+command.Undo(deletion.Change).String())
+
+	c.put(dbPolicy("db", "mq", ""))
+	c.wantRefusal(undoing(changes[1]), "policy history")
+}
+
 func TestUndoOfAnotherTool(t *testing.T) {
 	c := newCluster(t, dbPolicy("db", "api", ""))
 	c.put(dbPolicy("db", "web", ""))

@@ -33,6 +33,8 @@ type Options struct {
 	Services func() (map[identity.Service]bool, []*identity.Remembered)
 	// SignedModes refuses labels that are weaker than the configured mode, because a label cannot be signed.
 	SignedModes bool
+	// Probe means that the plan only shows whether an undo works, so it tries no further undo for its messages.
+	Probe bool
 }
 
 // Scope reports whether a policy may be pruned by a request with the given policies.

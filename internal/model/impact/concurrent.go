@@ -5,6 +5,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/effect"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/advice"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -32,7 +33,7 @@ func Keeps(view *identity.View, base, changed, merged *policy.Set) bool {
 
 // Commands returns the "allow" and "deny" commands that make the lasting difference between two sets. It returns nil if
 // that takes many, if a part of the difference is not a call that they can name, or if a denial would be refused.
-func Commands(view *identity.View, before, after *policy.Set, canDeny func(command.Call) bool) (out []string) {
+func Commands(view *identity.View, before, after *policy.Set, canDeny func(command.Call) bool) (out []advice.Advice) {
 	u := effect.NewUniverse(view, before, after)
 	for c := range u.Changes(effect.Permanent(before), effect.Permanent(after)) {
 		if c.Subject.Kind == effect.Labelled || c.Peer.Kind == effect.Labelled {
@@ -52,16 +53,14 @@ func Commands(view *identity.View, before, after *policy.Set, canDeny func(comma
 				return nil
 			}
 			call.Protocol, call.Port, call.EndPort = span.Low.Protocol().String(), max(span.Low.Port(), 1), span.High.Port()
-			next := command.Allow(call)
+			next, purpose := command.Allow(call), advice.Allow
 			if i < len(c.Lost) {
 				if !canDeny(call) {
 					return nil
 				}
-				next = command.Deny(call)
+				next, purpose = command.Deny(call), advice.Deny
 			}
-			if !slices.Contains(out, next.String()) {
-				out = append(out, next.String())
-			}
+			out = advice.Merge(out, advice.Advice{Command: next.String(), Purpose: purpose, Calls: []advice.Call{call.Subject()}})
 		}
 		if len(out) > maxCommands {
 			return nil

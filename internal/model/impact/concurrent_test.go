@@ -37,7 +37,13 @@ func TestCommandsRepeatADifference(t *testing.T) {
 		{"ports: [{port: 80, endPort: 90}]", "bulkhead allow shop/web shop/db TCP/81-90"},
 		{"ports: []", ""}, // no call names every protocol
 	} {
-		if got := strings.Join(Commands(webAndDB(), admitting(t, port80), admitting(t, c.after), always), "; "); got != c.want {
+		var lines []string
+		for _, a := range Commands(webAndDB(), admitting(t, port80), admitting(t, c.after), always) {
+			if lines = append(lines, a.Command); !strings.HasPrefix(a.Command, "bulkhead "+string(a.Purpose)) || len(a.Calls) != 1 {
+				t.Errorf("got %+v, want its purpose and its call", a)
+			}
+		}
+		if got := strings.Join(lines, "; "); got != c.want {
 			t.Errorf("%s: got %q, want %q", c.after, got, c.want)
 		}
 	}

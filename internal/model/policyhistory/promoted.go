@@ -35,8 +35,9 @@ func (t *Target) Promotions() (warnings []string) {
 	}
 
 	for _, n := range changes {
-		warnings = append(warnings, fmt.Sprintf("change %s has promoted shadows of change %s, and these policies stay active: %s; to revert that: %s",
-			command.ChangeName(n), command.ChangeName(t.Number), count.List(promoted[n], 3), command.Undo(n)))
+		remedy, next := t.toRevert(n, "to revert that")
+		warnings = append(warnings, fmt.Sprintf("change %s has promoted shadows of change %s, and these policies stay active: %s; %s: %s",
+			command.ChangeName(n), command.ChangeName(t.Number), count.List(promoted[n], 3), remedy, next))
 	}
 	return warnings
 }

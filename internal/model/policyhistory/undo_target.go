@@ -1,7 +1,10 @@
 package policyhistory
 
 import (
+	"errors"
+
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/advice"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 )
@@ -20,6 +23,9 @@ func Unknown(n uint64) error {
 // Target is a change that is to be undone.
 type Target struct {
 	Generation
+	// Try plans the undo of a later change, for a Target without Try. If it is nil, messages advise no undo.
+	Try func(n uint64) error
+
 	later []Generation // newest first
 	log   Log
 
@@ -77,7 +83,37 @@ func (t *Target) conflict(subject string, by *Generation) error {
 		return api.Errorf(api.Conflict, "change %s conflicts with a later edit of %s by another tool; nothing was changed; "+
 			"see: bulkhead policy history", command.ChangeName(t.Number), subject)
 	}
-	return api.Errorf(api.Conflict, "change %s conflicts with the later change %s (%s by %s) in %s; nothing was changed; "+
-		"to revert that one first: %s",
-		command.ChangeName(t.Number), command.ChangeName(by.Number), by.Cause, quote.Text(by.Who), subject, command.Undo(by.Number))
+	remedy, next := t.toRevert(by.Number, "to revert that one first")
+	refusal := api.Errorf(api.Conflict, "change %s conflicts with the later change %s (%s by %s) in %s; nothing was changed; %s: %s",
+		command.ChangeName(t.Number), command.ChangeName(by.Number), by.Cause, quote.Text(by.Who), subject, remedy, next)
+	return &conflictError{refusal, by.Number}
+}
+
+// conflictError refuses an undo because of a later change.
+type conflictError struct {
+	refusal *api.Error
+	later   uint64
+}
+
+func (e *conflictError) Error() string { return e.refusal.Error() }
+func (e *conflictError) Unwrap() error { return e.refusal }
+
+// maxTries limits the chain of conflicts that one message follows, because each try may read from the Kubernetes API.
+const maxTries = 10
+
+// toRevert returns the first command that works toward reverting a later change, and the words that introduce it. label
+// introduces the undo of that change itself.
+func (t *Target) toRevert(n uint64, label string) (string, advice.Advice) {
+	for i := 0; i < maxTries && t.Try != nil; i++ {
+		err := t.Try(n)
+		if err == nil {
+			return label, advice.Advice{Command: command.Undo(n).String(), Purpose: advice.Undo, Change: n}
+		}
+		var conflict *conflictError
+		if !errors.As(err, &conflict) {
+			break
+		}
+		n, label = conflict.later, "further changes prevent its undo, so revert the latest of them first"
+	}
+	return "see", advice.Inspecting("bulkhead policy history")
 }

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/alert"
-	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/gossip"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
@@ -130,8 +129,7 @@ func (am *Manager) advisable(c *lastChange) *lastChange {
 	t := c.tried.Load()
 	current, pending := am.desired.Snapshot().Generation, am.desired.PendingRow() != nil
 	if t == nil || t.generation != current || t.pending != pending || !t.works && am.now().Sub(t.at) >= refusalKept {
-		_, err := am.desired.DryRun(api.ApplyRequest{Do: api.DoUndo, Change: c.number}, "")
-		t = &triedUndo{generation: current, pending: pending, at: am.now(), works: err == nil}
+		t = &triedUndo{generation: current, pending: pending, at: am.now(), works: am.desired.TryUndo(c.number) == nil}
 		c.tried.Store(t)
 	}
 	if !t.works {

@@ -17,6 +17,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/store"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/policytext"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/advice"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -109,7 +110,7 @@ func (st *State) mergeLost(ctx context.Context, records []gossip.Record) {
 				continue // the merge is a new write
 			}
 			if err != nil {
-				st.alertLost(w, err.Error(), st.remedy(w))
+				st.alertLost(w, err.Error(), st.remedyFor(w))
 			}
 		}
 		settled = append(settled, w.winner.ID())
@@ -117,7 +118,7 @@ func (st *State) mergeLost(ctx context.Context, records []gossip.Record) {
 
 	if err := st.writeMerged(ctx, merged); err != nil {
 		for _, w := range merged {
-			st.alertLost(w, err.Error(), st.remedy(w))
+			st.alertLost(w, err.Error(), st.remedyFor(w))
 			settled = append(settled, w.winner.ID())
 		}
 	}
@@ -252,7 +253,7 @@ func (st *State) setsWith(ref state.PolicyRef, texts ...string) (out []*policy.S
 }
 
 // alertLost reports a write that could not be merged.
-func (st *State) alertLost(w lostWrite, cause, advice string) {
+func (st *State) alertLost(w lostWrite, cause string, r remedy) {
 	now := st.now()
 	st.alerts.Send(alert.Alert{
 		Kind:     alert.Cluster,
@@ -266,8 +267,23 @@ func (st *State) alertLost(w lostWrite, cause, advice string) {
 		Verdict:  policy.Alert,
 		Reason: fmt.Sprintf("the change of %s on %s is lost, because %s changed it concurrently: %s",
 			describeKey(w.winner.ID()), st.cfg.Node, w.winner.Node, cause),
-		Advice: advice,
+		Advice:  r.String(),
+		Details: &alert.Details{Advice: r.commands},
 	})
+}
+
+// remedy has the commands that repair a lost write, to be run in order.
+type remedy struct {
+	label    string
+	commands []advice.Advice
+}
+
+func (r remedy) String() string {
+	var lines []string
+	for _, c := range r.commands {
+		lines = append(lines, c.Command)
+	}
+	return r.label + ": " + strings.Join(lines, " && ")
 }
 
 // canDeny reports whether "deny" would work for a call under the active policies.
@@ -281,21 +297,22 @@ func (st *State) canDeny(c command.Call) bool {
 	return err == nil && len(b.Patch.Obstacles) == 0
 }
 
-// remedy returns the commands that repeat a lost write. If it is a shadow or more than a few calls, they restore its
+// remedyFor returns the commands that repeat a lost write. If it is a shadow or more than a few calls, they restore its
 // text instead.
-func (st *State) remedy(w lostWrite) string {
+func (st *State) remedyFor(w lostWrite) remedy {
 	if versions, err := st.versionsOf(w); err == nil && !w.ref.Shadow {
 		if sets, err := st.setsWith(w.ref, versions[len(versions)-1], versions[0]); err == nil {
 			if commands := impact.Commands(st.index.View(), sets[0], sets[1], st.canDeny); len(commands) > 0 {
-				return "to repeat it: " + strings.Join(commands, " && ")
+				return remedy{"to repeat it", commands}
 			}
 		}
 	}
 
 	replaces := func(c policyhistory.PolicyChange) bool { return c.Slot == w.winner.Key }
 	g, _ := st.policyHistory().Latest(func(g *policyhistory.Generation) bool { return slices.ContainsFunc(g.Changes, replaces) })
-	if g == nil || g.Cause != CauseCluster {
-		return "apply it again; see: bulkhead policy history"
+	if g == nil || g.Cause != CauseCluster || st.TryUndo(g.Number) != nil {
+		return remedy{"apply it again; see", []advice.Advice{advice.Inspecting("bulkhead policy history")}}
 	}
-	return fmt.Sprintf("to restore it instead of the other change, run on %s: %s", st.cfg.Node, command.Undo(g.Number))
+	undo := advice.Advice{Command: command.Undo(g.Number).String(), Purpose: advice.Undo, Change: g.Number}
+	return remedy{"to restore it instead of the other change, run on " + st.cfg.Node, []advice.Advice{undo}}
 }

@@ -4,6 +4,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/gossip"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/store"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/advice"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -48,8 +49,20 @@ func (st *State) reportLostMode(w lostWrite) {
 		}
 	}
 	for text, repeat := range repeats {
-		if store.HashOf(text) == own {
-			st.alertLost(w, "the later change applies", "to repeat it: "+repeat.String())
+		if store.HashOf(text) != own {
+			continue
 		}
+
+		// A return to the default can only block more, unless it replaces the mode enforce.
+		replacesEnforce := w.winning.Recent[0].Text == store.HashOf(policy.Enforce.String())
+		blocks := text == policy.Enforce.String() || text == switchText(false) || text == api.ModeDefault && !replacesEnforce
+		again := advice.Advice{Command: repeat.String(), Purpose: advice.Open}
+		if blocks {
+			again.Purpose = advice.Enforce
+		}
+		if w.winner.ID() != SwitchID && w.winner.Key != AllServices {
+			again.Services = []string{w.winner.Key}
+		}
+		st.alertLost(w, "the later change applies", remedy{"to repeat it", []advice.Advice{again}})
 	}
 }

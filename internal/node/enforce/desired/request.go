@@ -20,7 +20,7 @@ func (st *State) planRequest(r api.ApplyRequest, o change.Options) (p *Plan, err
 	case api.DoRollback:
 		p, err = st.planRollback(r)
 	case api.DoUndo:
-		p, err = st.planUndo(r)
+		p, err = st.planUndo(r, o)
 	case api.DoLift:
 		p, err = st.planLift()
 	case api.DoMerge:

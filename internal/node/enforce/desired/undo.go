@@ -2,11 +2,12 @@ package desired
 
 import (
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/change"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/policyhistory"
 )
 
 // planUndo reverts one generation. While a change awaits confirmation, only that one can be undone.
-func (st *State) planUndo(r api.ApplyRequest) (*Plan, error) {
+func (st *State) planUndo(r api.ApplyRequest, o change.Options) (*Plan, error) {
 	if r.Change >= policyhistory.FirstObjectChange {
 		return nil, api.Errorf(api.NotFound, "change %d is not a generation of this node; "+
 			"changes of Kubernetes objects are reverted by: kubectl bulkhead undo", r.Change)
@@ -30,6 +31,9 @@ func (st *State) planUndo(r api.ApplyRequest) (*Plan, error) {
 	if err != nil {
 		return nil, err
 	}
+	if !o.Probe {
+		target.Try = st.TryUndo
+	}
 
 	var p *Plan
 	reversal := &api.Reversal{Change: target.Row()}
@@ -43,6 +47,14 @@ func (st *State) planUndo(r api.ApplyRequest) (*Plan, error) {
 	}
 	p.Reversal = reversal
 	return p, err
+}
+
+// TryUndo returns the error with which the undo of a generation would be refused. It takes no lock.
+func (st *State) TryUndo(n uint64) error {
+	o := st.PlanOptions()
+	o.Preview, o.Probe = true, true
+	_, err := st.planRequest(api.ApplyRequest{Do: api.DoUndo, Change: n}, *o)
+	return err
 }
 
 // Identify returns the identity of a change, which is zero if the change is not known.
