@@ -12,7 +12,7 @@ import (
 
 func init() {
 	// Another tool removes a part of a project's protection in Kubernetes, and the user follows the alert.
-	actions["lose"] = &action{name: "lose", args: "PROJECT label|annotation|policy|namespace|pod-label|commit", take: (*player).lose}
+	actions["lose"] = &action{name: "lose", args: "PROJECT label|annotation|policy|namespace|pod-label|commit|wide-rule", take: (*player).lose}
 }
 
 // losses sometimes draws removals of protection. It has dice of its own, so that it changes no other draw.
@@ -23,7 +23,7 @@ func (g *generator) losses(d dice) []string {
 	var steps []string
 	for range d.IntN(3) {
 		g.met("lose")
-		steps = append(steps, "lose "+projects[0]+" "+d.pick("label", "annotation", "annotation", "policy", "policy", "namespace", "pod-label"))
+		steps = append(steps, "lose "+projects[0]+" "+d.pick("label", "annotation", "annotation", "policy", "policy", "namespace", "pod-label", "wide-rule"))
 	}
 	return steps
 }
@@ -75,9 +75,12 @@ func (p *player) lose(args []string) {
 	t := p.turn("lose", func(t *turn) {
 		t.rewrites = true
 		revert := func() {}
-		if args[1] == "commit" {
+		switch args[1] {
+		case "commit":
 			revert = c.commitWrongSelectors(args[0])
-		} else {
+		case "wide-rule":
+			revert = c.admitEveryPod(args[0])
+		default:
 			c.removeProtection(args[0], args[1])
 		}
 		p.settle()
@@ -184,6 +187,27 @@ func (c *cluster) commitWrongSelectors(project string) (revert func()) {
 	}
 	commit(project, "true")
 	return func() { commit(nil, nil) }
+}
+
+// admitEveryPod adds a rule for all ports and every pod to the ingress rules of a project. revert restores them.
+func (c *cluster) admitEveryPod(project string) (revert func()) {
+	var reverts []func()
+	for _, kind := range policyTypes {
+		for _, o := range filter(c.api.list(kind[0], kind[1]), func(o object) bool { return metadataOf(o)["namespace"] == project }) {
+			set := func(rules []any) { c.api.mergePatch(o, toJSON(object{"spec": object{"ingress": rules}})) }
+			spec, _ := o["spec"].(object)
+			types, _ := spec["policyTypes"].([]any)
+			if rules, _ := spec["ingress"].([]any); slices.Contains(types, any("Ingress")) {
+				set(append(slices.Clip(rules), object{"from": []object{{"namespaceSelector": object{}}}}))
+				reverts = append(reverts, func() { set(rules) })
+			}
+		}
+	}
+	return func() {
+		for _, revert := range reverts {
+			revert()
+		}
+	}
 }
 
 // labelFirstDeployment rolls out the first Deployment of a project with a suffix to its label app, which policies select.

@@ -34,10 +34,37 @@ func RestrictionsBy(set *policy.Set, w *identity.Workload) api.Restrictions {
 	return r
 }
 
+// AllowsEverything reports whether a rule allows all calls in a direction of a workload, so that its isolation denies nothing.
+func AllowsEverything(set *policy.Set, w *identity.Workload, d policy.Direction) bool {
+	return opensAllPorts(set, w, d, func(p policy.Peer) bool { return p.IPBlock != nil && isEveryone(p) })
+}
+
+// AdmitsAnyone reports whether a rule opens all ports of a workload to every pod or to every outside address.
+func AdmitsAnyone(set *policy.Set, w *identity.Workload) bool {
+	return opensAllPorts(set, w, policy.Ingress, func(p policy.Peer) bool { return isEveryone(p) || isWorld(p) })
+}
+
+// opensAllPorts reports whether a rule allows all ports for all peers, or for a wide one. A rule that expires, such as that of
+// a trial, does not count.
+func opensAllPorts(set *policy.Set, w *identity.Workload, d policy.Direction, isWide func(policy.Peer) bool) bool {
+	opens := func(r policy.Rule) bool {
+		isLasting := r.Action == policy.ActionAllow && r.Expires.IsZero()
+		return isLasting && len(r.Ports) == 0 && (len(r.Peers) == 0 || slices.ContainsFunc(r.Peers, isWide))
+	}
+	return slices.ContainsFunc(deciding(set, w, d), func(p *policy.Policy) bool { return slices.ContainsFunc(p.Rules(d), opens) })
+}
+
+// deciding returns the policies whose rules can decide in a direction of a workload. Isolation precedes the baseline tier.
+func deciding(set *policy.Set, w *identity.Workload, d policy.Direction) []*policy.Policy {
+	return slices.DeleteFunc(set.About(w, d), func(p *policy.Policy) bool {
+		return p.Spec.Tier == policy.BaselineTier && len(set.Selecting(w, d)) > 0
+	})
+}
+
 // admittingRules yields the active rules that allow calls to a workload.
 func admittingRules(set *policy.Set, w *identity.Workload) iter.Seq[policy.Rule] {
 	return func(yield func(policy.Rule) bool) {
-		for _, p := range set.About(w, policy.Ingress) {
+		for _, p := range deciding(set, w, policy.Ingress) {
 			for i, rule := range p.Rules(policy.Ingress) {
 				isActive := rule.Expires.IsZero() || !set.Expired(p, policy.Ingress, i)
 				if rule.Action == policy.ActionAllow && isActive && !yield(rule) {

@@ -25,6 +25,8 @@ func TestRestrictions(t *testing.T) {
 		"only egress":    {spec: "podSelector: {}, policyTypes: [Egress]", open: true},
 		"published":      {spec: closed + ", ingress: [{from: [{network: world}], ports: [{port: 443}]}]", open: true},
 		"every pod":      {spec: closed + ", ingress: [{from: [{namespaceSelector: {}}]}]", open: true},
+		"all clients":    {spec: closed + ", ingress: [{}]", open: true},
+		"all addresses":  {spec: closed + ", ingress: [{from: [{ipBlock: {cidr: 0.0.0.0/0}}]}]", open: true},
 		"forwarded":      {spec: nodesTo("port: 8080"), open: true},
 		"in a range":     {spec: nodesTo("port: 8000, endPort: 8080"), open: true},
 		"other protocol": {spec: nodesTo("port: 8080, protocol: UDP")},
@@ -60,6 +62,27 @@ func TestRestrictions(t *testing.T) {
 		got := NewTable(s, map[string]Report{"here": report}).Restrictions(nil)[cart]
 		if !strings.Contains(got.Gap, tt.gap) || (got.Gap == "") != (tt.gap == "") || got.OpenToAll() != tt.open {
 			t.Errorf("%s: got %+v, want the gap %q and open %t", name, got, tt.gap, tt.open)
+		}
+	}
+}
+
+func TestBaselineOpensNoIsolatedWorkload(t *testing.T) {
+	list, err := policy.Parse("p.yaml", []byte(`{apiVersion: bulkhead.dev/v1alpha1, kind: Policy, metadata: {name: p, namespace: shop},
+  spec: {podSelector: {}, policyTypes: [Ingress]}}
+---
+{apiVersion: policy.networking.k8s.io/v1alpha2, kind: ClusterNetworkPolicy, metadata: {name: base},
+  spec: {tier: Baseline, priority: 1, subject: {namespaces: {}}, ingress: [{action: Accept, from: [{namespaces: {}}]}]}}`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	set, err := policy.NewSet(list...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for namespace, want := range map[string]bool{"shop": false, "blog": true} {
+		w := &identity.Workload{ID: "a", Namespace: namespace, Name: "a"}
+		if r := RestrictionsBy(set, w); AdmitsAnyone(set, w) != want || r.OpenToAll() != want {
+			t.Errorf("%s: got %+v and %t, want open %t", namespace, r, AdmitsAnyone(set, w), want)
 		}
 	}
 }

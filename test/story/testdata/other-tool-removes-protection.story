@@ -7,6 +7,7 @@ traffic
 finish shop keep
 lose shop annotation
 lose shop policy
+lose shop wide-rule
 lose shop namespace
 bulkhead mode enforce -n shop --yes
 bulkhead mode shop/web default --yes

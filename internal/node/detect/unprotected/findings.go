@@ -44,9 +44,9 @@ type finding struct {
 	rename *state.Rename // for kindRenamed
 }
 
-// isOpenedBy reports whether a policy, which may be nil, allows everything in a direction that a finding has lost.
+// isOpenedBy reports whether a policy, which may be nil, has a wide rule that takes a part that a finding has lost.
 func (f finding) isOpenedBy(p *policy.Policy) bool {
-	if p == nil || f.quarantine != "" {
+	if p == nil || p.Spec.Tier == policy.BaselineTier || f.quarantine != "" {
 		return false
 	}
 	set, err := policy.NewSet(*p)

@@ -46,6 +46,7 @@ const (
 	lookups
 	closedNode
 	quarantined
+	chosenClients // no rule opens all ports to every pod or every address
 
 	isolation = ingress | egress
 )
@@ -58,19 +59,22 @@ func partsBy(set *policy.Set, w *identity.Workload) (p parts) {
 			p |= 1 << i
 		}
 	}
+	if r.Ingress {
+		p |= chosenClients
+	}
 	return p &^ openedBy(set, w)
 }
 
-// openedBy returns the directions of a workload in which a rule allows everything, so that their isolation denies nothing.
-// A rule that expires, such as that of a trial, does not count.
+// openedBy returns the parts that a wide rule takes from a workload, whichever policies isolate it.
 func openedBy(set *policy.Set, w *identity.Workload) (opened parts) {
-	allowsAll := func(r policy.Rule) bool {
-		return r.Action == policy.ActionAllow && len(r.Peers)+len(r.Ports) == 0 && r.Expires.IsZero()
+	if state.AllowsEverything(set, w, policy.Ingress) {
+		opened |= ingress
 	}
-	for d, part := range map[policy.Direction]parts{policy.Ingress: ingress, policy.Egress: egress} {
-		if slices.ContainsFunc(set.About(w, d), func(p *policy.Policy) bool { return slices.ContainsFunc(p.Rules(d), allowsAll) }) {
-			opened |= part
-		}
+	if state.AllowsEverything(set, w, policy.Egress) {
+		opened |= egress
+	}
+	if state.AdmitsAnyone(set, w) {
+		opened |= chosenClients
 	}
 	return opened
 }

@@ -41,12 +41,12 @@ func (w *Watcher) alertOf(ctx context.Context, s *state.State, e episode, group 
 		a.Reason, a.Advice, a.Client.Workload = r.Reason, r.Advice, state.RulesKey(r.Workload)
 	case kindNew:
 		a.Severity = alert.Medium
-		a.Reason = fmt.Sprintf("all other services of %s are enforced, but no policy restricts the new %s", e.Scope, namesOf(words, group))
+		a.Reason = fmt.Sprintf("all other services of %s are enforced, but not the new %s", e.Scope, namesOf(words, group))
 		a.Advice = "protect it: " + suggest(&a, protecting(words, group)) + "; if it is meant to be open, acknowledge this alert"
 	default:
 		a.Details.AddAffected(storedNames(group)...)
-		mismatches := w.mismatches(s, group)
-		a.Reason = w.describeLoss(s, words, group, mismatches)
+		mismatches, opening := w.mismatches(s, group), openingPolicies(s, group)
+		a.Reason = w.describeLoss(words, group, mismatches, opening)
 		all, managed := w.restoring(ctx, s, words, group)
 		list, label := all[:min(len(all), maxNamed)], "restore it: "
 		has := func(p advice.Purpose) bool {
@@ -58,6 +58,9 @@ func (w *Watcher) alertOf(ctx context.Context, s *state.State, e episode, group 
 		}
 		if has(advice.Protect) {
 			label = "restore the missing policies from their source, or write new ones: "
+			if len(opening) > 0 {
+				label = "remove that rule in its source, or narrow it to the learned calls: "
+			}
 			if len(mismatches) > 0 {
 				label = "restore the labels or the selectors in their source; to keep the new labels, write policies for them: "
 			}
@@ -103,8 +106,8 @@ func namesOf(words directory.Words, group []finding) string {
 }
 
 // describeLoss names what each service has lost, and the causes.
-func (w *Watcher) describeLoss(s *state.State, words directory.Words, group []finding, mismatches []string) string {
-	var kinds, sentences, authors, policies, opening []string
+func (w *Watcher) describeLoss(words directory.Words, group []finding, mismatches, opening []string) string {
+	var kinds, sentences, authors, policies []string
 	byKind := map[string][]finding{}
 	for _, f := range group {
 		text := lossText(words, f)
@@ -120,11 +123,6 @@ func (w *Watcher) describeLoss(s *state.State, words directory.Words, group []fi
 		if f.lost&^f.now.written != 0 {
 			policies = append(policies, w.records[f.subject].Policies...)
 		}
-		for _, p := range s.Policies.Set.Applying(f.workloads[0]) {
-			if f.isOpenedBy(p) {
-				opening = append(opening, p.Key().String())
-			}
-		}
 	}
 
 	for _, text := range kinds {
@@ -137,13 +135,27 @@ func (w *Watcher) describeLoss(s *state.State, words directory.Words, group []fi
 		sentences = append(sentences, "the labels no longer match "+count.List(mismatches, maxNamed))
 	}
 	if len(opening) > 0 {
-		sentences = append(sentences, "a rule of "+count.List(ordered.Union(opening), maxNamed)+" allows everything")
+		sentences = append(sentences, "a rule of "+count.List(opening, maxNamed)+" opens all ports to every "+words.Pod()+" or address")
 	}
 	author := "no command of Bulkhead declared this"
 	if len(authors) > 0 {
 		author += ", and it was done by " + count.List(ordered.Union(authors), maxNamed)
 	}
 	return strings.Join(append(sentences, author), "; ")
+}
+
+// openingPolicies names the policies whose wide rules cause a loss.
+func openingPolicies(s *state.State, group []finding) (names []string) {
+	for _, f := range group {
+		for _, x := range f.workloads {
+			for _, p := range s.Policies.Set.Applying(x) {
+				if f.isOpenedBy(p) {
+					names = append(names, p.Key().String())
+				}
+			}
+		}
+	}
+	return ordered.Union(names)
 }
 
 // mismatches describes the policies that have protected the services of a loss, and that still exist but no longer select them.
@@ -176,8 +188,11 @@ func lossText(words directory.Words, f finding) string {
 	if gone&isolation != 0 {
 		gone &^= someRule
 	}
+	if gone&ingress != 0 {
+		gone &^= chosenClients
+	}
 	for i, text := range []string{"all Deny rules", "the isolation of ingress", "the isolation of egress", "the restriction of DNS lookups",
-		"the restriction of calls from the " + words.Node(), "its quarantine"} {
+		"the restriction of calls from the " + words.Node(), "its quarantine", "the restriction of its clients"} {
 		if gone&(1<<i) != 0 {
 			texts = append(texts, text)
 		}
@@ -257,10 +272,11 @@ func protecting(words directory.Words, group []finding) []advice.Advice {
 	for _, f := range group {
 		lost |= cmp.Or(f.lost, isolation)
 	}
-	if lost&(isolation|someRule) == 0 && lost&lookups != 0 {
+	keepsIsolation := lost&(isolation|someRule|chosenClients) == 0
+	if keepsIsolation && lost&lookups != 0 {
 		c = c.Flag("--lookups")
 	}
-	if lost&(isolation|someRule) == 0 && lost&closedNode != 0 {
+	if keepsIsolation && lost&closedNode != 0 {
 		c = c.Flag("--close-node")
 	}
 	return []advice.Advice{{Command: c.String(), Purpose: advice.Protect, Services: services}}

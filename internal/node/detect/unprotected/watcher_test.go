@@ -466,7 +466,7 @@ func TestRuleThatAllowsEverything(t *testing.T) {
 	r.expect()
 
 	r.object("shop/open", selectsDB+"ingress: [{}]")
-	r.expect("high: shop/db lost the isolation of ingress", "Policy shop/open allows everything", "restore it: bulkhead undo 4;")
+	r.expect("high: shop/db lost the isolation of ingress", "Policy shop/open opens all ports", "restore it: bulkhead undo 4;")
 	r.object("shop/open", "")
 	r.expect()
 
@@ -475,6 +475,39 @@ func TestRuleThatAllowsEverything(t *testing.T) {
 	r.journal = []policyhistory.Entry{{Time: r.now, Policies: []api.PolicyText{{PolicyName: name, After: text}}}}
 	r.object("shop/open", selectsDB+"ingress: [{}]")
 	r.expect()
+}
+
+func TestRuleThatAdmitsAnyone(t *testing.T) {
+	const closed = "podSelector: {matchLabels: {app: db}}, policyTypes: [Ingress]"
+	for rule, isLoss := range map[string]bool{
+		"from: [{namespaceSelector: {}}]":                                  true,
+		"from: [{network: cluster}]":                                       true,
+		"from: [{network: world}]":                                         true,
+		"from: [{podSelector: {}}]":                                        false,
+		"from: [{network: world}], ports: [{port: 443}]":                   false,
+		"from: [{namespaceSelector: {}}], expires: '2200-01-01T00:00:00Z'": false,
+	} {
+		t.Run(rule, func(t *testing.T) {
+			r := newRig(t, inKubernetes)
+			r.run("shop/db")
+			r.object("shop/db", closed)
+			r.label("shop", enforce)
+			r.expect()
+
+			r.object("shop/db", closed+", ingress: [{"+rule+"}]")
+			if !isLoss {
+				r.expect()
+				return
+			}
+			a := r.expect("high: shop/db lost the restriction of its clients", "Policy shop/db opens all ports", "restore it: bulkhead undo 2;")
+
+			// The isolation is still watched after the wide rule is accepted.
+			r.ack(a.ID)
+			r.expect()
+			r.object("shop/db", "")
+			r.expect("shop/db lost the isolation of ingress")
+		})
+	}
 }
 
 // Undo refuses to edit a policy that a controller manages, but creates one that it has deleted.
