@@ -153,7 +153,7 @@ type PermissionChange struct {
 
 	// NotBlocked says why this end may let the lost calls pass anyway: because of its mode, its namespace or its node.
 	NotBlocked string `json:"notBlocked,omitempty"`
-	// DeniedByPeer says that the service at the other end denies some or all of the gained calls.
+	// DeniedByPeer says that the other end denies some or all of the gained calls, or that it may do so.
 	DeniedByPeer string `json:"deniedByPeer,omitempty"`
 
 	Display DisplayNames `json:"display,omitzero"`

@@ -27,8 +27,12 @@ var effectLabels = map[Tense]map[terminal.Tone]string{
 	Made:     {terminal.Gain: "Now allowed: ", terminal.Loss: "No longer allowed: "},
 }
 
-// caveatLabels replace them after a change whose calls may not follow the permission.
-var caveatLabels = map[terminal.Tone]string{terminal.Gain: "Allowed at one end: ", terminal.Loss: "Denied by policy: "}
+// caveatLabels replace them if the calls may not follow the permission. A proposed loss has none, because a preview lists the
+// calls that it would block.
+var caveatLabels = map[Tense]map[terminal.Tone]string{
+	Proposed: {terminal.Gain: "Would allow at one end: "},
+	Made:     {terminal.Gain: "Allowed at one end: ", terminal.Loss: "Denied by policy: "},
+}
 
 // EffectLine describes the permissions that one end gains or loses.
 type EffectLine struct {
@@ -44,7 +48,7 @@ const maxEffectLines = 20
 
 // PrintEffect prints an effect, which may be nil. The end of a long one is a detail.
 func PrintEffect(v View, e *api.Effect, t Tense) {
-	lines := EffectLines(v.Platform, e, t)
+	lines := EffectLines(v.Platform, e)
 	changes := 0
 	for i, l := range lines {
 		if l.Tone != "" && !l.Detail {
@@ -59,8 +63,8 @@ func PrintEffect(v View, e *api.Effect, t Tense) {
 // PrintEffectLines prints lines of [EffectLines], however many there are.
 func PrintEffectLines(v View, lines []EffectLine, t Tense) {
 	for _, l := range lines {
-		if t == Made && l.Caveat != "" {
-			v.DetailIf(l.Detail).Toned(terminal.Warning, caveatLabels[l.Tone], "%s; %s", l.Text, v.Invoked(l.Caveat))
+		if label := caveatLabels[t][l.Tone]; label != "" && l.Caveat != "" {
+			v.DetailIf(l.Detail).Toned(terminal.Warning, label, "%s; %s", l.Text, v.Invoked(l.Caveat))
 		} else {
 			v.DetailIf(l.Detail).Toned(l.Tone, effectLabels[t][l.Tone], "%s", l.Text)
 		}

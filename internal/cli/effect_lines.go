@@ -14,7 +14,7 @@ import (
 
 // EffectLines describes an effect, which may be nil, with the names of a platform. Peers that change in the same way at one
 // end share a line.
-func EffectLines(p Platform, e *api.Effect, t Tense) (lines []EffectLine) {
+func EffectLines(p Platform, e *api.Effect) (lines []EffectLine) {
 	if e == nil {
 		return nil
 	}
@@ -23,13 +23,7 @@ func EffectLines(p Platform, e *api.Effect, t Tense) (lines []EffectLine) {
 			lines = append(lines, EffectLine{tone, quote.Text(g.String()), isDetail, quote.Text(g.caveat)})
 		}
 	}
-	changes := shownChanges(p, e.Changes)
-	if t == Proposed { // it prints no caveats, so they must not split its lines
-		for i := range changes {
-			changes[i].DeniedByPeer = ""
-		}
-	}
-	calls, repeated := splitRepeated(changes)
+	calls, repeated := splitRepeated(shownChanges(p, e.Changes))
 	for _, tone := range []terminal.Tone{terminal.Gain, terminal.Loss} {
 		add(tone, calls, false)
 		add(tone, repeated, true)

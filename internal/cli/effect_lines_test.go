@@ -35,11 +35,32 @@ func TestEffectLines(t *testing.T) {
 			"calls to shop/db from shop/web on TCP/80, for a limited time"},
 	} {
 		var got []string
-		for _, line := range EffectLines(Platform{}, &api.Effect{Changes: c.changes}, Made) {
+		for _, line := range EffectLines(Platform{}, &api.Effect{Changes: c.changes}) {
 			got = append(got, line.Text)
 		}
 		if text := strings.Join(got, "\n"); text != c.want {
 			t.Errorf("%s: got\n%s\nwant\n%s", c.name, text, c.want)
+		}
+	}
+}
+
+func TestCaveats(t *testing.T) {
+	e := &api.Effect{Changes: []api.PermissionChange{
+		{Service: "shop/web", Direction: "egress", Peer: "shop/api", Gains: "TCP/80"},
+		{Service: "shop/web", Direction: "egress", Peer: "shop/db", Gains: "TCP/80", DeniedByPeer: "db denies"},
+		{Service: "shop/web", Direction: "egress", Peer: "shop/mq", Loses: "TCP/80", NotBlocked: "mode alert"},
+	}}
+	for tense, want := range map[Tense]string{
+		Proposed: "Would allow: calls from shop/web to shop/api on TCP/80\n" +
+			"Would allow at one end: calls from shop/web to shop/db on TCP/80; db denies\n" +
+			"Would no longer allow: calls from shop/web to shop/mq on TCP/80\n",
+		Made: "Now allowed: calls from shop/web to shop/api on TCP/80\n" +
+			"Allowed at one end: calls from shop/web to shop/db on TCP/80; db denies\n" +
+			"Denied by policy: calls from shop/web to shop/mq on TCP/80; mode alert\n",
+	} {
+		var out strings.Builder
+		if PrintEffect(NewView(&out, Platform{}, false), e, tense); out.String() != want {
+			t.Errorf("got\n%s\nwant\n%s", &out, want)
 		}
 	}
 }

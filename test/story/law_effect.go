@@ -20,6 +20,7 @@ type permissionChange struct {
 	Except                   []string
 	Gains, Loses             string
 	Temporary                bool
+	DeniedByPeer             string
 }
 
 // hasPort reports whether a list such as "TCP/80, UDP/53" or "everything but TCP/22" has the port of a call.
@@ -132,6 +133,7 @@ func (k *checker) compare(t *turn, e effect, applied bool) {
 			}
 			if applied && !k.isBeyondTeam(&e, x) {
 				k.printedIsTrue(t, e, x, direction)
+				k.denialByPeerIsNamed(t, e, x, direction)
 			}
 		}
 	}
@@ -163,6 +165,21 @@ func (k *checker) printedIsTrue(t *turn, e effect, x call, direction string) {
 		after = k.inSecondFamily(x).at(direction)
 	}
 	k.require(t, "untrue-"+k.kindOf(x), !printed.differs(after), "the %s of %v is allowed: %s; the effect is %s", direction, x, after, e)
+}
+
+// denialByPeerIsNamed requires a caveat for the gain of a call between services that its other end denies.
+func (k *checker) denialByPeerIsNamed(t *turn, e effect, x call, direction string) {
+	other := find(directions, func(d string) bool { return d != direction })
+	v := t.after.verdicts[x]
+	if !isService(x.client) || !isService(x.server) || v.at(direction) != yes || v.at(other) != no {
+		return
+	}
+	if len(k.families()) > 1 && k.inSecondFamily(x).at(other) != no { // a row is about either family
+		return
+	}
+	for _, row := range k.rowsFor(e, x, direction) {
+		k.require(t, "one-end", !hasPort(row.Gains, x) || row.DeniedByPeer != "", "the %s denies %v, and %+v does not say so", other, x, row)
+	}
 }
 
 // stayingIsNamed requires a warning if a preview shows a loss for the name of a call that another rule keeps allowed. A call

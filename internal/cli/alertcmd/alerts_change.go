@@ -146,7 +146,7 @@ func PrintAdditions(v cli.View, plan api.AlertChange) {
 			v.Line("+ %s", quote.Text(strings.TrimSuffix(line, "\n")))
 		}
 	}
-	cli.PrintEffectLines(v, cli.EffectLines(v.Platform, plan.Effect, cli.Proposed), cli.Proposed)
+	cli.PrintEffectLines(v, cli.EffectLines(v.Platform, plan.Effect), cli.Proposed)
 	for _, l := range plan.Learn {
 		v.Line("add to the baseline: %s", l)
 	}

@@ -33,7 +33,7 @@ type Decided struct {
 // PrintPatch prints the effect of "allow" or "deny".
 func PrintPatch(v cli.View, o Decided) {
 	tense := cli.Tense(o.Active && !o.Prompted)
-	cli.PrintEffectLines(v, cli.EffectLines(v.Platform, &o.Effect, tense), tense)
+	cli.PrintEffectLines(v, cli.EffectLines(v.Platform, &o.Effect), tense)
 	cli.PrintRows(v, "breaks", o.Breaks)
 	cli.PrintRows(v, "denies", o.Denies)
 	if len(o.Releases) > 0 {

@@ -114,9 +114,9 @@ var effectKinds = map[terminal.Tone]string{terminal.Gain: "gain", terminal.Loss:
 // the losses, which follow from the new policies and the removed rules, unless a step edits only a few.
 func (r *run) effectOf(b rollout.Batch) (lines []EffectLine) {
 	add := func(e *api.Effect, showsLosses bool) {
-		for _, l := range cli.EffectLines(r.env.Platform(), e, cli.Proposed) {
+		for _, l := range cli.EffectLines(r.env.Platform(), e) {
 			isMinor := !showsLosses && (l.Tone == terminal.Loss || (l.Tone == "" && !e.Truncated))
-			line := EffectLine{effectKinds[l.Tone], l.Text, l.Detail || isMinor || b.Steps[0].Action == rollout.StartTrial}
+			line := EffectLine{effectKinds[l.Tone], l.Text, l.Detail || isMinor || b.Steps[0].Action == rollout.StartTrial, l.Caveat}
 
 			i := slices.IndexFunc(lines, func(o EffectLine) bool { return o.Kind == line.Kind && o.Text == line.Text })
 			if i < 0 {

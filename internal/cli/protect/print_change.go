@@ -91,7 +91,7 @@ func printEffect(v cli.View, effect []EffectLine) {
 	tones := map[string]terminal.Tone{effectKinds[terminal.Gain]: terminal.Gain, effectKinds[terminal.Loss]: terminal.Loss}
 	var lines []cli.EffectLine
 	for _, l := range effect {
-		lines = append(lines, cli.EffectLine{Tone: tones[l.Kind], Text: l.Text, Detail: l.Detail})
+		lines = append(lines, cli.EffectLine{Tone: tones[l.Kind], Text: l.Text, Detail: l.Detail, Caveat: l.Caveat})
 	}
 	cli.PrintEffectLines(v, lines, cli.Proposed)
 }

@@ -83,6 +83,7 @@ type EffectLine struct {
 	Kind   string `json:"kind,omitempty"` // gain or loss; empty for a remark on the list
 	Text   string `json:"text"`
 	Detail bool   `json:"detail,omitempty"`
+	Caveat string `json:"caveat,omitempty"` // why the calls may not follow the permission
 }
 
 // Unready is an accepted risk that some calls of some services were not seen.

@@ -102,13 +102,22 @@ func (r *run) checkUnchanged(ctx context.Context, b rollout.Batch, p api.Preview
 		return cli.Refused("the change would now %s"+again, impact.Describe(unintended[0], r.Facts.Words.End))
 	}
 
-	shown := cli.EffectLines(r.env.Platform(), gainsOf(b.Preview.Effect), cli.Proposed)
-	for _, line := range cli.EffectLines(r.env.Platform(), gainsOf(p.Effect), cli.Proposed) {
+	shown := cli.EffectLines(r.env.Platform(), permissionsOf(b.Preview.Effect))
+	for _, line := range cli.EffectLines(r.env.Platform(), permissionsOf(p.Effect)) {
 		if !slices.Contains(shown, line) && b.Steps[0].Action != rollout.StartTrial { // a trial is open toward any new workload
 			return cli.Refused("the change now has another effect (it allows %s)"+again, line.Text)
 		}
 	}
 	return nil
+}
+
+// permissionsOf returns the gains of an effect without the answers of their other ends, which earlier steps may have changed.
+func permissionsOf(e *api.Effect) *api.Effect {
+	gains := gainsOf(e)
+	for i := range gains.Changes {
+		gains.Changes[i].DeniedByPeer = ""
+	}
+	return gains
 }
 
 // apply sends a batch as one change.

@@ -1,53 +1,106 @@
 package impact
 
 import (
+	"slices"
+
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/effect"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// markDeniedByPeer states in the rows of one service which gains the service at the other end does not allow. set and modes
-// are those after the change.
-func markDeniedByPeer(u *effect.Universe, rows []api.PermissionChange, changes []timedChange, set *policy.Set, modes *state.Modes) {
+// maxExamined limits the services that are examined for one wide peer, because the cost would grow with their square.
+const maxExamined = 200
+
+// otherEnds finds the gains that the other end of their calls does not allow.
+type otherEnds struct {
+	u      *effect.Universe
+	set    *policy.Set  // after the change
+	modes  *state.Modes // after the change; nil if they are unknown
+	access map[end]*effect.Access
+}
+
+type end struct {
+	pod       *effect.Party
+	direction policy.Direction
+}
+
+var opposite = map[policy.Direction]policy.Direction{policy.Egress: policy.Ingress, policy.Ingress: policy.Egress}
+
+// answers is what the other ends of one gain do with its calls.
+type answers struct {
+	denier     *effect.Party // denies some call; one that also blocks it is preferred
+	blocks     bool          // denier does
+	hasOthers  bool          // the gain also has calls that denier does not deny
+	unexamined bool
+}
+
+// mark sets DeniedByPeer in the rows of one subject.
+func (o *otherEnds) mark(rows []api.PermissionChange, changes []timedChange) {
 	type gain struct{ subject, direction, peer, ports string }
-	someDenied, someAllowed := map[gain]*effect.Party{}, map[gain]bool{}
+	byGain := map[gain]answers{}
 	for _, c := range changes {
-		betweenServices := c.Subject.IsService() && c.Peer.IsService()
-		if len(c.Gained) == 0 || !betweenServices {
+		if len(c.Gained) == 0 {
 			continue
 		}
-		opposite := policy.Ingress
-		if c.Direction == policy.Ingress {
-			opposite = policy.Egress
-		}
-		denied := c.Gained.Without(u.Access(set, c.Peer, opposite).Allowed(c.Subject))
 
 		// A row names either the two services or their variants.
-		for _, ends := range [][2]string{{c.Subject.Name, c.Peer.Name}, {c.Subject.String(), c.Peer.String()}} {
-			key := gain{ends[0], c.Direction.String(), ends[1], c.Gained.String()}
-			if len(denied) > 0 {
-				someDenied[key] = c.Peer
-			}
-			if !denied.Equal(c.Gained) {
-				someAllowed[key] = true
-			}
+		row := rowOf(o.u, c)
+		names := [][2]string{{row.Service, row.Peer}, {row.Service, c.Peer.String()}}
+		if c.Subject.IsService() {
+			names[1][0] = c.Subject.String()
+		}
+		for _, ends := range slices.Compact(names) {
+			key := gain{ends[0], row.Direction, ends[1], row.Gains}
+			byGain[key] = o.examine(c.Change, byGain[key])
 		}
 	}
 
-	for i, row := range rows {
-		key := gain{row.Service, row.Direction, row.Peer, row.Gains}
-		peer := someDenied[key]
-		if peer == nil {
-			continue
+	for i, r := range rows {
+		rows[i].DeniedByPeer = o.describe(byGain[gain{r.Service, r.Direction, r.Peer, r.Gains}])
+	}
+}
+
+// examine adds the answers to the gain of a change to earlier ones.
+func (o *otherEnds) examine(c effect.Change, a answers) answers {
+	examined := 0
+	for pod := range o.u.PodsOf(c) {
+		if a.blocks && a.hasOthers {
+			break
 		}
-		calls := "them"
-		if someAllowed[key] {
-			calls = "some of them"
+		if examined++; examined > maxExamined {
+			a.unexamined = true
+			break
 		}
-		rows[i].DeniedByPeer = "the policies of " + peer.DisplayName(u.Words) + " still deny " + calls
-		if why := whyNotBlocked(u, peer, modes); why != "" {
-			rows[i].DeniedByPeer += ", but " + why
+
+		other := end{pod, opposite[c.Direction]}
+		if o.access[other] == nil {
+			o.access[other] = o.u.Access(o.set, pod, other.direction)
+		}
+		denied := c.Gained.Without(o.access[other].Allowed(c.Subject))
+		a.hasOthers = a.hasOthers || examined > 1 || !denied.Equal(c.Gained)
+		if len(denied) > 0 && !a.blocks {
+			a.denier, a.blocks = pod, whyNotBlocked(o.u, pod, o.modes) == ""
 		}
 	}
+	return a
+}
+
+func (o *otherEnds) describe(a answers) string {
+	switch {
+	case a.unexamined && !a.blocks:
+		return "the policies at the other end may still deny some of them"
+	case a.denier == nil:
+		return ""
+	}
+
+	calls := "them"
+	if a.hasOthers {
+		calls = "some of them"
+	}
+	text := "the policies of " + a.denier.DisplayName(o.u.Words) + " still deny " + calls
+	if !a.blocks {
+		text += ", but " + whyNotBlocked(o.u, a.denier, o.modes)
+	}
+	return text
 }

@@ -35,6 +35,40 @@ func TestGainThatThePeerDenies(t *testing.T) {
 	}
 }
 
+func TestGainOfWidePeer(t *testing.T) {
+	const spec = "apiVersion: bulkhead.dev/v1alpha1\nkind: Policy\nmetadata: {name: %[1]s, namespace: shop}\n" +
+		"spec: {podSelector: {matchLabels: {app: %[1]s}}, policyTypes: [Ingress, Egress], egress: [%[2]s], ingress: [%[3]s]}\n---\n"
+	const inShop, anywhere = "{to: [{podSelector: {}}], ports: [{port: 80}]}", "{to: [{namespaceSelector: {}}], ports: [{port: 80}]}"
+	for name, tt := range map[string]struct {
+		egress, dbAdmits string
+		others           int
+		want             string
+	}{
+		"its only service denies": {egress: inShop, want: "the policies of shop/db still deny them"},
+		"one of several denies":   {egress: anywhere, others: 2, want: "the policies of shop/db still deny some of them"},
+		"all allow":               {egress: anywhere, dbAdmits: "{}", others: 2},
+		"too many to examine":     {egress: anywhere, dbAdmits: "{}", others: maxExamined, want: "the policies at the other end may still deny some of them"},
+		"the denier is excepted":  {egress: "{action: Deny, to: [{podSelector: {matchLabels: {app: db}}}]}, " + anywhere, others: 2},
+	} {
+		ix := identity.NewIndex("n1")
+		services := []string{"shop/db", "shop/web"}
+		for i := range tt.others {
+			services = append(services, fmt.Sprint("blog/s", i))
+		}
+		for i, service := range services {
+			w := modeltest.Workload(service)
+			w.Addrs = []netip.Addr{netip.AddrFrom4([4]byte{10, 9, 9, byte(i + 1)})}
+			ix.Upsert(w)
+		}
+
+		db := fmt.Sprintf(spec, "db", "", tt.dbAdmits)
+		before, after := modeltest.Set(t, db+fmt.Sprintf(spec, "web", "", "")), modeltest.Set(t, db+fmt.Sprintf(spec, "web", tt.egress, ""))
+		if got := Between(ix.View(), before, after, nil, time.Now()).Changes; len(got) != 1 || got[0].DeniedByPeer != tt.want {
+			t.Errorf("%s: got %+v, want one gain with %q", name, got, tt.want)
+		}
+	}
+}
+
 func TestGainThatOnlyAModeLetsPass(t *testing.T) {
 	const egress = `apiVersion: bulkhead.dev/v1alpha1
 kind: Policy

@@ -38,7 +38,7 @@ func Between(view *identity.View, before, after *policy.Set, modes *state.Modes,
 		versions = append(versions, [2]*policy.Set{before.At(at), after.At(at)})
 	}
 
-	current := after.At(now)
+	others := otherEnds{u, after.At(now), modes, map[end]*effect.Access{}}
 	done := map[*effect.Party]bool{}
 	for _, subject := range u.Affected(before, after) {
 		if done[subject] {
@@ -55,7 +55,7 @@ func Between(view *identity.View, before, after *policy.Set, modes *state.Modes,
 		}
 
 		rows := rowsOf(u, changes)
-		markDeniedByPeer(u, rows, changes, current, modes)
+		others.mark(rows, changes)
 		why := whyNotBlocked(u, subject, modes)
 		for _, row := range slices.Concat(rows, lookupRows(u, subject, versions)) {
 			if row.Loses != "" {

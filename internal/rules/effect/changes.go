@@ -22,6 +22,34 @@ type Change struct {
 	Gained, Lost portset.Set
 }
 
+// PodsOf yields the services that the peer of a change includes. If there is none, it yields a peer that stands for future pods.
+func (u *Universe) PodsOf(c Change) iter.Seq[*Party] {
+	var candidates []*Party
+	switch {
+	case c.Peer == u.Stranger:
+		candidates = u.Pods
+	case c.Peer.Kind == Future:
+		candidates = u.namespaces[c.Peer.Workload.Namespace].pods
+	}
+
+	return func(yield func(*Party) bool) {
+		found := false
+		for _, p := range candidates {
+			isExcepted := slices.Contains(c.Except, p) || slices.Contains(c.Except, p.Parent)
+			callsItself := p == c.Subject && p.replica == nil // that traffic is not filtered
+			if !p.IsService() || isExcepted || callsItself {
+				continue
+			}
+			if found = true; !yield(p) {
+				return
+			}
+		}
+		if !found && c.Peer.Kind <= Future {
+			yield(c.Peer)
+		}
+	}
+}
+
 // Changes yields the differences between two sets, by subject, direction and peer. Both sets must be as of the same time;
 // see [Permanent]. No peer of a change lies partly inside and partly outside of a block or name in the further sets.
 func (u *Universe) Changes(before, after *policy.Set, further ...*policy.Set) iter.Seq[Change] {
