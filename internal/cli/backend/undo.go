@@ -28,6 +28,7 @@ func (b *Cluster) planUndo(ctx context.Context, r api.ApplyRequest) (*plan, erro
 		return nil, err
 	}
 	t.Try = func(n uint64) error { return b.tryUndo(ctx, n) }
+	t.Namespace = b.options.Scope()
 	return b.planReversal(ctx, t, r)
 }
 

@@ -230,3 +230,21 @@ func TestUndoByTeam(t *testing.T) {
 		c.wantRefusal(undoing(result.Change), tt.want)
 	}
 }
+
+// The later change is a commit that has also edited another namespace.
+func TestAdvisedUndoKeepsTheNamespace(t *testing.T) {
+	inPay := func(client string) string { return strings.Replace(dbPolicy("db", client, ""), "shop", "pay", 1) }
+	c := newCluster(t, "{apiVersion: v1, kind: Namespace, metadata: {name: pay}}", dbPolicy("db", "mq", ""), inPay("new"))
+	edit := func(namespace, before string) api.PolicyEdit {
+		return api.PolicyEdit{PolicyName: api.PolicyName{Kind: "Policy", Namespace: namespace, Name: "db"}, Before: before}
+	}
+	start := time.Now().Add(-time.Minute)
+	first := uint64(start.Unix())
+	c.objectHistory = &api.ObjectHistory{Since: first - 1, Changes: []api.ObjectChange{
+		{Number: first + 10, Time: start.Add(10 * time.Second), Policies: []api.PolicyEdit{edit("shop", dbPolicy("db", "web", "")), edit("pay", inPay("old"))}},
+		{Number: first, Time: start, Policies: []api.PolicyEdit{edit("shop", "")}},
+	}}
+
+	c.backend.options.Scope = func() string { return "shop" }
+	c.wantRefusal(undoing(first), "to revert that one first: "+command.Undo(first+10).In("shop").String())
+}

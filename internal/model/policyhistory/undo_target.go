@@ -25,6 +25,8 @@ type Target struct {
 	Generation
 	// Try plans the undo of a later change, for a Target without Try. If it is nil, messages advise no undo.
 	Try func(n uint64) error
+	// Namespace is the one to which Try is limited, if any. The advised command needs the same limit.
+	Namespace string
 
 	later []Generation // newest first
 	log   Log
@@ -67,7 +69,7 @@ func (l Log) target(n uint64, wanted func(*Generation) bool) (*Target, error) {
 	case n == 0 && g.Cause == CauseCluster:
 		// Only the node that wrote it knows whether it was automatic, or itself an undo.
 		return nil, api.Errorf(api.Conflict, "the latest change (%s) was made on %s; nothing was changed; "+
-			"run this command there, or name the change here: %s", changedNames(g), quote.Text(g.Who), command.Undo(g.Number))
+			"run this command there, or repeat it here with the number %s", changedNames(g), quote.Text(g.Who), command.ChangeName(g.Number))
 	}
 	t.Generation = *g
 	return t, nil
@@ -107,7 +109,7 @@ func (t *Target) toRevert(n uint64, label string) (string, advice.Advice) {
 	for i := 0; i < maxTries && t.Try != nil; i++ {
 		err := t.Try(n)
 		if err == nil {
-			return label, advice.Advice{Command: command.Undo(n).String(), Purpose: advice.Undo, Change: n}
+			return label, advice.Advice{Command: command.Undo(n).In(t.Namespace).String(), Purpose: advice.Undo, Change: n}
 		}
 		var conflict *conflictError
 		if !errors.As(err, &conflict) {

@@ -55,7 +55,7 @@ func (st *State) planRequest(r api.ApplyRequest, o change.Options) (p *Plan, err
 	if err := p.finish(); err != nil {
 		return nil, api.Errorf(api.BadRequest, "%v", err)
 	}
-	if p.Exhausts != nil && !o.Preview && r.Do != api.DoLift { // lifting the switch restores what was accepted before
+	if p.Exhausts != nil && (!o.Preview || o.Probe) && r.Do != api.DoLift { // lifting the switch restores what was accepted before
 		return nil, api.Errorf(api.BadRequest, "%v; nothing was changed", p.Exhausts)
 	}
 	if err := st.checkExpiries(p); err != nil && len(p.Reverted) == 0 {

@@ -65,3 +65,36 @@ func TestGroupCost(t *testing.T) {
 		}
 	}
 }
+
+func TestConflictAdvisesNoUndoThatExhausts(t *testing.T) {
+	now := time.Now()
+	d := nodetest.New(t, t.TempDir(), &now)
+	const pods = 128
+	for i := range pods {
+		name := fmt.Sprint("feed-", i)
+		d.Index.Upsert(identity.Workload{ID: name, Namespace: "shop", Name: name, Node: "other", Source: identity.SourceGossip,
+			Service: identity.Service{Namespace: "shop", Name: "web"}, Addrs: []netip.Addr{netip.AddrFrom4([4]byte{10, 77, 1, byte(i + 1)})}})
+	}
+	apply := func(r api.ApplyRequest) uint64 {
+		result, err := d.Query.Apply(t.Context(), r)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return result.Change
+	}
+	apply(setting("shop/web", "alert"))
+	enforcing := apply(setting("shop/web", "enforce"))
+	later := apply(setting("shop/web", "learn"))
+	wantAdvice := func(want string) {
+		t.Helper()
+		if _, err := d.Query.Apply(t.Context(), undoing(enforcing)); err == nil || !strings.HasSuffix(err.Error(), want) {
+			t.Errorf("got %v, want the advice %q", err, want)
+		}
+	}
+	wantAdvice(fmt.Sprint("to revert that one first: bulkhead undo ", later))
+
+	const feed = "{apiVersion: bulkhead.dev/v1alpha1, kind: GlobalPolicy, metadata: {name: feed}, " +
+		"spec: {namespaceSelector: {}, egress: [{to: [{addressGroup: a}]}]}}"
+	apply(api.ApplyRequest{Files: append(groupOf("a", state.MaxCopies/pods+1), api.File{Name: "policy.yaml", Data: feed})})
+	wantAdvice("see: bulkhead policy history")
+}
