@@ -34,24 +34,26 @@ func RestrictionsBy(set *policy.Set, w *identity.Workload) api.Restrictions {
 	return r
 }
 
-// AllowsEverything reports whether a rule allows all calls in a direction of a workload, so that its isolation denies nothing.
-func AllowsEverything(set *policy.Set, w *identity.Workload, d policy.Direction) bool {
-	return opensAllPorts(set, w, d, func(p policy.Peer) bool { return p.IPBlock != nil && isEveryone(p) })
+// WideRules states for whom rules allow all ports in one direction of a workload.
+type WideRules struct {
+	Everyone bool // a rule names no peer, so the isolation denies nothing
+	Pods     bool // every pod
+	World    bool // every outside address
 }
 
-// AdmitsAnyone reports whether a rule opens all ports of a workload to every pod or to every outside address.
-func AdmitsAnyone(set *policy.Set, w *identity.Workload) bool {
-	return opensAllPorts(set, w, policy.Ingress, func(p policy.Peer) bool { return isEveryone(p) || isWorld(p) })
-}
-
-// opensAllPorts reports whether a rule allows all ports for all peers, or for a wide one. A rule that expires, such as that of
-// a trial, does not count.
-func opensAllPorts(set *policy.Set, w *identity.Workload, d policy.Direction, isWide func(policy.Peer) bool) bool {
-	opens := func(r policy.Rule) bool {
-		isLasting := r.Action == policy.ActionAllow && r.Expires.IsZero()
-		return isLasting && len(r.Ports) == 0 && (len(r.Peers) == 0 || slices.ContainsFunc(r.Peers, isWide))
+// WideRulesOf returns those of a workload. A rule that expires, such as that of a trial, does not count.
+func WideRulesOf(set *policy.Set, w *identity.Workload, d policy.Direction) (wide WideRules) {
+	for _, p := range deciding(set, w, d) {
+		for _, r := range p.Rules(d) {
+			if r.Action != policy.ActionAllow || len(r.Ports) > 0 || !r.Expires.IsZero() {
+				continue
+			}
+			wide.Everyone = wide.Everyone || len(r.Peers) == 0
+			wide.Pods = wide.Pods || wide.Everyone || slices.ContainsFunc(r.Peers, isEveryone)
+			wide.World = wide.World || wide.Everyone || slices.ContainsFunc(r.Peers, isWorld)
+		}
 	}
-	return slices.ContainsFunc(deciding(set, w, d), func(p *policy.Policy) bool { return slices.ContainsFunc(p.Rules(d), opens) })
+	return wide
 }
 
 // deciding returns the policies whose rules can decide in a direction of a workload. Isolation precedes the baseline tier.

@@ -81,8 +81,8 @@ func TestBaselineOpensNoIsolatedWorkload(t *testing.T) {
 	}
 	for namespace, want := range map[string]bool{"shop": false, "blog": true} {
 		w := &identity.Workload{ID: "a", Namespace: namespace, Name: "a"}
-		if r := RestrictionsBy(set, w); AdmitsAnyone(set, w) != want || r.OpenToAll() != want {
-			t.Errorf("%s: got %+v and %t, want open %t", namespace, r, AdmitsAnyone(set, w), want)
+		if r, wide := RestrictionsBy(set, w), WideRulesOf(set, w, policy.Ingress); wide.Pods != want || r.OpenToAll() != want {
+			t.Errorf("%s: got %+v and %+v, want open %t", namespace, r, wide, want)
 		}
 	}
 }

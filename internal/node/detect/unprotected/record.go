@@ -37,7 +37,7 @@ func (s subject) key(owner string) string { return owner + "|" + s.quarantine + 
 func compareSubjects(a, b subject) int { return strings.Compare(a.key(""), b.key("")) }
 
 // parts is a set of the things that protect a subject. It is stored, so new parts go last.
-type parts uint8
+type parts uint16
 
 const (
 	someRule parts = 1 << iota // a policy can deny some call
@@ -46,10 +46,21 @@ const (
 	lookups
 	closedNode
 	quarantined
-	chosenClients // no rule opens all ports to every pod or every address
+
+	// An isolated direction has these unless a rule allows all ports for every pod, or for every outside address.
+	fromPods
+	fromWorld
+	toPods
+	toWorld
 
 	isolation = ingress | egress
 )
+
+// sides has the parts of each direction.
+var sides = map[policy.Direction]struct{ isolated, pods, world parts }{
+	policy.Ingress: {ingress, fromPods, fromWorld},
+	policy.Egress:  {egress, toPods, toWorld},
+}
 
 // partsBy returns what a set of policies gives to a workload in mode enforce.
 func partsBy(set *policy.Set, w *identity.Workload) (p parts) {
@@ -59,22 +70,27 @@ func partsBy(set *policy.Set, w *identity.Workload) (p parts) {
 			p |= 1 << i
 		}
 	}
-	if r.Ingress {
-		p |= chosenClients
+	for _, side := range sides {
+		if p&side.isolated != 0 {
+			p |= side.pods | side.world
+		}
 	}
 	return p &^ openedBy(set, w)
 }
 
 // openedBy returns the parts that a wide rule takes from a workload, whichever policies isolate it.
 func openedBy(set *policy.Set, w *identity.Workload) (opened parts) {
-	if state.AllowsEverything(set, w, policy.Ingress) {
-		opened |= ingress
-	}
-	if state.AllowsEverything(set, w, policy.Egress) {
-		opened |= egress
-	}
-	if state.AdmitsAnyone(set, w) {
-		opened |= chosenClients
+	for d, side := range sides {
+		wide := state.WideRulesOf(set, w, d)
+		if wide.Everyone {
+			opened |= side.isolated
+		}
+		if wide.Pods {
+			opened |= side.pods
+		}
+		if wide.World {
+			opened |= side.world
+		}
 	}
 	return opened
 }
@@ -173,18 +189,20 @@ func (w *Watcher) put(sub subject, r record) {
 	w.settled = nil
 }
 
-// providers names the policies that give a workload its protection. A policy that only adds rules is left out, so that one
-// for the whole cluster does not change every record.
-func providers(set *policy.Set, w *identity.Workload) (names []string) {
-	all := set.Applying(w)
-	essential := slices.DeleteFunc(slices.Clone(all), func(p *policy.Policy) bool {
-		return !p.Isolates(policy.Ingress) && !p.Isolates(policy.Egress) && p.Spec.Lookups == nil && p.WorkloadMode() != policy.Enforce
-	})
-	if len(essential) > 0 {
-		all = essential
-	}
-	for _, p := range all {
-		names = append(names, p.Key().String())
+// providers names the policies that give some workloads their protection. A policy that only adds rules is left out, so that
+// one for the whole cluster does not change every record.
+func providers(set *policy.Set, workloads []*identity.Workload) (names []string) {
+	for _, w := range workloads {
+		all := set.Applying(w)
+		essential := slices.DeleteFunc(slices.Clone(all), func(p *policy.Policy) bool {
+			return !p.Isolates(policy.Ingress) && !p.Isolates(policy.Egress) && p.Spec.Lookups == nil && p.WorkloadMode() != policy.Enforce
+		})
+		if len(essential) > 0 {
+			all = essential
+		}
+		for _, p := range all {
+			names = append(names, p.Key().String())
+		}
 	}
 	names = ordered.Union(names)
 	return names[:min(len(names), maxPolicies)]

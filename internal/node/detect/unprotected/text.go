@@ -135,7 +135,7 @@ func (w *Watcher) describeLoss(words directory.Words, group []finding, mismatche
 		sentences = append(sentences, "the labels no longer match "+count.List(mismatches, maxNamed))
 	}
 	if len(opening) > 0 {
-		sentences = append(sentences, "a rule of "+count.List(opening, maxNamed)+" opens all ports to every "+words.Pod()+" or address")
+		sentences = append(sentences, "a rule of "+count.List(opening, maxNamed)+" allows all ports for every "+words.Pod()+" or address")
 	}
 	author := "no command of Bulkhead declared this"
 	if len(authors) > 0 {
@@ -168,10 +168,16 @@ func (w *Watcher) mismatches(s *state.State, group []finding) (list []string) {
 		if f.lost&^f.now.written == 0 && !(relabeler{w, s}).wouldBlock(f) {
 			continue
 		}
-		for _, name := range w.records[f.subject].Policies {
+		r := w.records[f.subject]
+		for _, name := range r.Policies {
 			p := byName[name]
-			isLeftOut := func(x *identity.Workload) bool { return !slices.Contains(s.Policies.Set.Applying(x), p) }
-			if p != nil && slices.ContainsFunc(f.workloads, isLeftOut) {
+			isSelected := func(x *identity.Workload) bool { return slices.Contains(s.Policies.Set.Applying(x), p) }
+
+			// A policy may always have been for only some of the pods, such as a canary.
+			isLeftOut := func(x *identity.Workload) bool {
+				return !isSelected(x) && (len(r.Labels) == 0 || isSelected(r.labeled(x)))
+			}
+			if p != nil && (slices.ContainsFunc(f.workloads, isLeftOut) || !slices.ContainsFunc(f.workloads, isSelected)) {
 				list = append(list, fmt.Sprintf("%s (%s)", name, metav1.FormatLabelSelector(&p.Spec.PodSelector)))
 			}
 		}
@@ -188,11 +194,15 @@ func lossText(words directory.Words, f finding) string {
 	if gone&isolation != 0 {
 		gone &^= someRule
 	}
-	if gone&ingress != 0 {
-		gone &^= chosenClients
+	for _, side := range sides {
+		if gone&side.isolated != 0 {
+			gone &^= side.pods | side.world
+		}
 	}
 	for i, text := range []string{"all Deny rules", "the isolation of ingress", "the isolation of egress", "the restriction of DNS lookups",
-		"the restriction of calls from the " + words.Node(), "its quarantine", "the restriction of its clients"} {
+		"the restriction of calls from the " + words.Node(), "its quarantine",
+		"the restriction of calls from " + words.Pod() + "s", "the restriction of calls from outside",
+		"the restriction of calls to " + words.Pod() + "s", "the restriction of calls to outside"} {
 		if gone&(1<<i) != 0 {
 			texts = append(texts, text)
 		}
@@ -272,7 +282,7 @@ func protecting(words directory.Words, group []finding) []advice.Advice {
 	for _, f := range group {
 		lost |= cmp.Or(f.lost, isolation)
 	}
-	keepsIsolation := lost&(isolation|someRule|chosenClients) == 0
+	keepsIsolation := lost&^(lookups|closedNode) == 0
 	if keepsIsolation && lost&lookups != 0 {
 		c = c.Flag("--lookups")
 	}

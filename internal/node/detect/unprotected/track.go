@@ -167,6 +167,7 @@ func (w *Watcher) accept(sub subject, remaining parts, deleted ...string) {
 
 // observe records the services that are new, and raises the records of those that lack nothing.
 func (w *Watcher) observe(s *state.State, running members, now time.Time) {
+	isManaged := func(x *identity.Workload) bool { return !w.env.Index.IsStray(x) }
 	var fresh []subject
 	allEnforced := map[string]bool{} // has the scopes with known services
 	for sub, workloads := range running {
@@ -186,7 +187,9 @@ func (w *Watcher) observe(s *state.State, running members, now time.Time) {
 			fresh = append(fresh, sub)
 		case r.Parts&^active != 0:
 		case s.Modes.Resolve(sub.Service).Source == state.FromResponse: // it will end
+		case known && !slices.ContainsFunc(workloads, isManaged): // a stray pod has another mode than its service
 		default:
+			w.noteProvisional(s, sub, workloads, active&^r.Parts, now)
 			w.raise(sub, w.describe(s, workloads, r, active), now)
 		}
 	}
@@ -217,7 +220,7 @@ func (w *Watcher) isOpenElsewhere(s *state.State, sub subject) bool {
 func (w *Watcher) describe(s *state.State, workloads []*identity.Workload, r record, active parts) record {
 	r.Parts, r.Missing, r.Policies, r.ModeFrom, r.Labels = active, 0, nil, "", nil
 	if active != 0 {
-		r.Policies = providers(s.Policies.Set, workloads[0])
+		r.Policies = providers(s.Policies.Set, workloads)
 		r.ModeFrom = s.Modes.Origin(workloads[0].Service).Source
 		if w.env.Config.Kubernetes != nil {
 			r.Labels = commonLabels(workloads)

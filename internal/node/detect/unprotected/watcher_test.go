@@ -466,7 +466,7 @@ func TestRuleThatAllowsEverything(t *testing.T) {
 	r.expect()
 
 	r.object("shop/open", selectsDB+"ingress: [{}]")
-	r.expect("high: shop/db lost the isolation of ingress", "Policy shop/open opens all ports", "restore it: bulkhead undo 4;")
+	r.expect("high: shop/db lost the isolation of ingress", "Policy shop/open allows all ports", "restore it: bulkhead undo 4;")
 	r.object("shop/open", "")
 	r.expect()
 
@@ -477,29 +477,35 @@ func TestRuleThatAllowsEverything(t *testing.T) {
 	r.expect()
 }
 
-func TestRuleThatAdmitsAnyone(t *testing.T) {
-	const closed = "podSelector: {matchLabels: {app: db}}, policyTypes: [Ingress]"
-	for rule, isLoss := range map[string]bool{
-		"from: [{namespaceSelector: {}}]":                                  true,
-		"from: [{network: cluster}]":                                       true,
-		"from: [{network: world}]":                                         true,
-		"from: [{podSelector: {}}]":                                        false,
-		"from: [{network: world}], ports: [{port: 443}]":                   false,
-		"from: [{namespaceSelector: {}}], expires: '2200-01-01T00:00:00Z'": false,
+func TestWideRules(t *testing.T) {
+	const (
+		closed   = "podSelector: {matchLabels: {app: db}}, policyTypes: [Ingress, Egress], "
+		fromPods = "ingress: [{from: [{namespaceSelector: {}}]}]"
+	)
+	for _, tt := range []struct{ before, after, lost string }{
+		{after: fromPods, lost: "the restriction of calls from pods;"},
+		{after: "ingress: [{from: [{network: cluster}]}]", lost: "the restriction of calls from pods;"},
+		{after: "egress: [{to: [{network: world}]}]", lost: "the restriction of calls to outside;"},
+		{after: "egress: [{to: [{ipBlock: {cidr: 0.0.0.0/0}}]}]", lost: "the restriction of calls to pods and the restriction of calls to outside;"},
+		{before: fromPods, after: "ingress: [{from: [{namespaceSelector: {}}, {network: world}]}]", lost: "the restriction of calls from outside;"},
+		{before: "egress: [{to: [{ipBlock: {cidr: '::/0'}}]}]", after: "egress: [{}]", lost: "the isolation of egress;"},
+		{after: "ingress: [{from: [{podSelector: {}}]}]"},
+		{after: "ingress: [{from: [{network: world}], ports: [{port: 443}]}]"},
+		{after: "ingress: [{from: [{namespaceSelector: {}}], expires: '2200-01-01T00:00:00Z'}]"},
 	} {
-		t.Run(rule, func(t *testing.T) {
+		t.Run(tt.after, func(t *testing.T) {
 			r := newRig(t, inKubernetes)
 			r.run("shop/db")
-			r.object("shop/db", closed)
+			r.object("shop/db", closed+tt.before)
 			r.label("shop", enforce)
 			r.expect()
 
-			r.object("shop/db", closed+", ingress: [{"+rule+"}]")
-			if !isLoss {
+			r.object("shop/db", closed+tt.after)
+			if tt.lost == "" {
 				r.expect()
 				return
 			}
-			a := r.expect("high: shop/db lost the restriction of its clients", "Policy shop/db opens all ports", "restore it: bulkhead undo 2;")
+			a := r.expect("high: shop/db lost "+tt.lost, "Policy shop/db allows all ports", "restore it: bulkhead undo 2;")
 
 			// The isolation is still watched after the wide rule is accepted.
 			r.ack(a.ID)

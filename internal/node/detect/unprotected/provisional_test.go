@@ -1,0 +1,88 @@
+package unprotected_test
+
+import (
+	"net/netip"
+	"testing"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/policyhistory"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// runWeb starts a pod of shop/web.
+func (r *rig) runWeb(name, track string, ownership identity.Ownership) {
+	r.now = r.now.Add(time.Second)
+	r.Index.Upsert(identity.Workload{
+		ID: name, Namespace: "shop", Name: name, Local: true, Source: identity.SourceCNI, Since: r.now, Ownership: ownership,
+		Labels: identity.Labels{"app": "web", "track": track}, Service: identity.Service{Namespace: "shop", Name: "web"},
+		Addrs: []netip.Addr{netip.AddrFrom4([4]byte{10, 0, byte(r.now.Unix() >> 8), byte(r.now.Unix())})},
+	})
+}
+
+const webIngress = "podSelector: {matchLabels: {app: web}}, policyTypes: [Ingress]"
+
+func TestStricterCanaryRunsAlone(t *testing.T) {
+	const lost = "shop/web lost the isolation of egress"
+	stableReturns := func(r *rig) { r.runWeb("next", "stable", identity.ByOwner) }
+	for name, tt := range map[string]struct {
+		alone time.Duration
+		then  func(*rig)
+		want  []string
+	}{
+		"the stable pod is replaced":  {alone: time.Minute, then: stableReturns},
+		"the canary had taken over":   {alone: time.Hour, then: stableReturns, want: []string{lost}},
+		"its policy is deleted early": {alone: time.Minute, then: func(r *rig) { r.object("shop/canary", "") }, want: []string{lost}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newRig(t, inKubernetes)
+			r.runWeb("stable", "stable", identity.ByOwner)
+			r.runWeb("canary", "canary", identity.ByOwner)
+			r.object("shop/web", webIngress)
+			r.object("shop/canary", "podSelector: {matchLabels: {track: canary}}, policyTypes: [Egress]")
+			r.label("shop", enforce)
+			r.expect()
+
+			r.end("stable")
+			r.pass(tt.alone)
+			tt.then(r)
+			r.expect(tt.want...)
+		})
+	}
+}
+
+// A pod without an owner gets the mode of its namespace, and not the exception of its service.
+func TestStrayCanaryRunsAlone(t *testing.T) {
+	r := newRig(t, inKubernetes)
+	r.runWeb("stable", "stable", identity.ByOwner)
+	r.object("shop/web", webIngress)
+	r.label("shop", map[string]string{"": "enforce", "web": "alert"})
+	r.runWeb("canary", "canary", identity.ByLabels)
+	r.expect()
+
+	r.end("stable")
+	r.pass(time.Hour)
+	r.runWeb("next", "stable", identity.ByOwner)
+	r.expect()
+}
+
+func TestPluginDeletesPolicyOfOneTrack(t *testing.T) {
+	spec := func(track string) string {
+		return "podSelector: {matchLabels: {track: " + track + "}}, policyTypes: [Ingress]"
+	}
+	for _, track := range []string{"stable", "canary"} {
+		r := newRig(t, inKubernetes)
+		r.runWeb("stable", "stable", identity.ByOwner)
+		r.runWeb("canary", "canary", identity.ByOwner)
+		r.objects(map[string]string{"shop/stable": spec("stable"), "shop/canary": spec("canary")})
+		r.label("shop", enforce)
+		r.expect()
+
+		text := "{apiVersion: bulkhead.dev/v1alpha1, kind: Policy, metadata: {name: " + track + "}, spec: {" + spec(track) + "}}"
+		name := api.PolicyName{Kind: policy.KindPolicy, Namespace: "shop", Name: track}
+		r.journal = []policyhistory.Entry{{Time: r.now, Policies: []api.PolicyText{{PolicyName: name, Before: text}}}}
+		r.object("shop/"+track, "")
+		r.expect()
+	}
+}
