@@ -1,6 +1,7 @@
 package protect
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
@@ -135,10 +136,28 @@ func (r *run) effectOf(b rollout.Batch) (lines []EffectLine) {
 	}
 	for _, step := range b.Steps {
 		editsFew := slices.Contains([]rollout.Action{rollout.Update, rollout.Revise, rollout.Routes, rollout.Prune}, step.Action)
-		add(&step.Effect, editsFew || (step.Action == rollout.Narrow && narrowed == 1))
+		add(withAnswersOf(b.Preview.Effect, step.Effect), editsFew || (step.Action == rollout.Narrow && narrowed == 1))
 	}
 	add(gainsOf(b.Preview.Effect), false) // the steps may allow more together than each alone
 	return lines
+}
+
+// withAnswersOf returns the effect of a step with the answers that the other ends give after its whole batch.
+func withAnswersOf(batch *api.Effect, step api.Effect) *api.Effect {
+	answers := map[[3]string]string{}
+	for _, c := range gainsOf(batch).Changes {
+		if end := [3]string{c.Service, c.Direction, c.Peer}; c.Gains != "" {
+			answers[end] = cmp.Or(answers[end], c.DeniedByPeer)
+		}
+	}
+
+	step.Changes = slices.Clone(step.Changes)
+	for i, c := range step.Changes {
+		if answer, isKnown := answers[[3]string{c.Service, c.Direction, c.Peer}]; isKnown {
+			step.Changes[i].DeniedByPeer = answer
+		}
+	}
+	return &step
 }
 
 // gainsOf returns an effect, which may be nil, without its losses.

@@ -2,14 +2,16 @@ package impact
 
 import (
 	"slices"
+	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/directory"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/effect"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// maxExamined limits the services that are examined for one wide peer, because the cost would grow with their square.
+// maxExamined limits the services with policies that are examined for one wide peer, because the cost would grow with their square.
 const maxExamined = 200
 
 // otherEnds finds the gains that the other end of their calls does not allow.
@@ -17,6 +19,7 @@ type otherEnds struct {
 	u      *effect.Universe
 	set    *policy.Set  // after the change
 	modes  *state.Modes // after the change; nil if they are unknown
+	now    time.Time
 	access map[end]*effect.Access
 }
 
@@ -63,27 +66,58 @@ func (o *otherEnds) mark(rows []api.PermissionChange, changes []timedChange) {
 
 // examine adds the answers to the gain of a change to earlier ones.
 func (o *otherEnds) examine(c effect.Change, a answers) answers {
-	examined := 0
+	members, examined := 0, 0
 	for pod := range o.u.PodsOf(c) {
 		if a.blocks && a.hasOthers {
 			break
+		}
+		if pod != c.Peer && o.isGone(pod) {
+			continue
+		}
+		members++
+		access := o.accessOf(end{pod, opposite[c.Direction]})
+		a.hasOthers = a.hasOthers || members > 1 || access == nil
+		if access == nil {
+			continue
 		}
 		if examined++; examined > maxExamined {
 			a.unexamined = true
 			break
 		}
 
-		other := end{pod, opposite[c.Direction]}
-		if o.access[other] == nil {
-			o.access[other] = o.u.Access(o.set, pod, other.direction)
+		families := access.ByFamily(c.Subject)
+		if len(families) == 0 { // the two ends cannot call each other
+			continue
 		}
-		denied := c.Gained.Without(o.access[other].Allowed(c.Subject))
-		a.hasOthers = a.hasOthers || examined > 1 || !denied.Equal(c.Gained)
+		denied := c.Gained.Without(effect.AllowedBy(slices.Concat(families...)))
+		a.hasOthers = a.hasOthers || !denied.Equal(c.Gained)
 		if len(denied) > 0 && !a.blocks {
 			a.denier, a.blocks = pod, whyNotBlocked(o.u, pod, o.modes) == ""
 		}
 	}
 	return a
+}
+
+// accessOf returns nil for an end to which no policy applies.
+func (o *otherEnds) accessOf(e end) *effect.Access {
+	access, isKnown := o.access[e]
+	if isKnown {
+		return access
+	}
+	if len(o.set.About(e.pod.Workload, e.direction)) > 0 {
+		access = o.u.Access(o.set, e.pod, e.direction)
+	}
+	o.access[e] = access
+	return access
+}
+
+// isGone reports whether a service has not run for so long that its policies are of no interest.
+func (o *otherEnds) isGone(pod *effect.Party) bool {
+	if pod.Kind != effect.Stopped {
+		return false
+	}
+	r := o.u.View.Remembered(pod.Workload.Service)
+	return r != nil && o.now.Sub(r.Last) > directory.GoneAfter
 }
 
 func (o *otherEnds) describe(a answers) string {

@@ -42,13 +42,20 @@ func TestGainOfWidePeer(t *testing.T) {
 	for name, tt := range map[string]struct {
 		egress, dbAdmits string
 		others           int
+		othersAdmit      bool // by a policy
+		dbAddr           string
+		dbEnds           bool
 		want             string
 	}{
 		"its only service denies": {egress: inShop, want: "the policies of shop/db still deny them"},
 		"one of several denies":   {egress: anywhere, others: 2, want: "the policies of shop/db still deny some of them"},
 		"all allow":               {egress: anywhere, dbAdmits: "{}", others: 2},
-		"too many to examine":     {egress: anywhere, dbAdmits: "{}", others: maxExamined, want: "the policies at the other end may still deny some of them"},
-		"the denier is excepted":  {egress: "{action: Deny, to: [{podSelector: {matchLabels: {app: db}}}]}, " + anywhere, others: 2},
+		"many have no policy":     {egress: anywhere, dbAdmits: "{}", others: maxExamined},
+		"too many to examine": {egress: anywhere, dbAdmits: "{}", others: maxExamined, othersAdmit: true,
+			want: "the policies at the other end may still deny some of them"},
+		"the denier has gone":    {egress: anywhere, others: 2, dbEnds: true},
+		"it has another family":  {egress: anywhere, others: 2, dbAddr: "fd00::1"},
+		"the denier is excepted": {egress: "{action: Deny, to: [{podSelector: {matchLabels: {app: db}}}]}, " + anywhere, others: 2},
 	} {
 		ix := identity.NewIndex("n1")
 		services := []string{"shop/db", "shop/web"}
@@ -58,12 +65,21 @@ func TestGainOfWidePeer(t *testing.T) {
 		for i, service := range services {
 			w := modeltest.Workload(service)
 			w.Addrs = []netip.Addr{netip.AddrFrom4([4]byte{10, 9, 9, byte(i + 1)})}
+			if i == 0 && tt.dbAddr != "" {
+				w.Addrs[0] = netip.MustParseAddr(tt.dbAddr)
+			}
 			ix.Upsert(w)
+		}
+		if tt.dbEnds {
+			ix.Withdraw("shop/db", identity.SourceCNI)
 		}
 
 		db := fmt.Sprintf(spec, "db", "", tt.dbAdmits)
+		if tt.othersAdmit {
+			db += "{apiVersion: bulkhead.dev/v1alpha1, kind: Policy, metadata: {name: all, namespace: blog}, spec: {podSelector: {}, ingress: [{}]}}\n---\n"
+		}
 		before, after := modeltest.Set(t, db+fmt.Sprintf(spec, "web", "", "")), modeltest.Set(t, db+fmt.Sprintf(spec, "web", tt.egress, ""))
-		if got := Between(ix.View(), before, after, nil, time.Now()).Changes; len(got) != 1 || got[0].DeniedByPeer != tt.want {
+		if got := Between(ix.View(), before, after, nil, time.Now().AddDate(1, 0, 0)).Changes; len(got) != 1 || got[0].DeniedByPeer != tt.want {
 			t.Errorf("%s: got %+v, want one gain with %q", name, got, tt.want)
 		}
 	}

@@ -38,7 +38,7 @@ func Between(view *identity.View, before, after *policy.Set, modes *state.Modes,
 		versions = append(versions, [2]*policy.Set{before.At(at), after.At(at)})
 	}
 
-	others := otherEnds{u, after.At(now), modes, map[end]*effect.Access{}}
+	others := otherEnds{u, after.At(now), modes, now, map[end]*effect.Access{}}
 	done := map[*effect.Party]bool{}
 	for _, subject := range u.Affected(before, after) {
 		if done[subject] {

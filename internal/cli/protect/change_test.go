@@ -1,0 +1,26 @@
+package protect
+
+import (
+	"testing"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/cli"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/rollout"
+)
+
+func TestCaveatIsThatOfTheBatch(t *testing.T) {
+	const denies = "the policies of shop/db still deny them"
+	gain := func(caveat string) api.Effect {
+		return api.Effect{Changes: []api.PermissionChange{{Service: "shop/web", Direction: "egress", Peer: "shop/db", Gains: "TCP/5432", DeniedByPeer: caveat}}}
+	}
+	for name, tt := range map[string]struct{ alone, together string }{
+		"another step opens the other end":  {denies, ""},
+		"another step closes the other end": {"", denies},
+	} {
+		together := gain(tt.together)
+		b := rollout.Batch{Steps: []*rollout.Step{{Action: rollout.Update, Effect: gain(tt.alone)}, {Action: rollout.Update}}, Preview: api.Preview{Effect: &together}}
+		if got := (&run{env: &cli.Env{}}).effectOf(b); len(got) != 1 || got[0].Caveat != tt.together {
+			t.Errorf("%s: got %+v, want the caveat %q", name, got, tt.together)
+		}
+	}
+}
