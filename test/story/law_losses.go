@@ -79,7 +79,7 @@ func (p *player) lose(args []string) {
 		case "commit":
 			revert = c.commitWrongSelectors(args[0])
 		case "wide-rule":
-			revert = c.admitEveryPod(args[0])
+			revert = c.allowEveryPod(args[0])
 		default:
 			c.removeProtection(args[0], args[1])
 		}
@@ -189,18 +189,22 @@ func (c *cluster) commitWrongSelectors(project string) (revert func()) {
 	return func() { commit(nil, nil) }
 }
 
-// admitEveryPod adds a rule for all ports and every pod to the ingress rules of a project. revert restores them.
-func (c *cluster) admitEveryPod(project string) (revert func()) {
+// allowEveryPod adds a rule for all ports and every pod to each isolated direction in a project. revert restores the rules.
+func (c *cluster) allowEveryPod(project string) (revert func()) {
 	var reverts []func()
 	for _, kind := range policyTypes {
 		for _, o := range filter(c.api.list(kind[0], kind[1]), func(o object) bool { return metadataOf(o)["namespace"] == project }) {
-			set := func(rules []any) { c.api.mergePatch(o, toJSON(object{"spec": object{"ingress": rules}})) }
 			spec, _ := o["spec"].(object)
 			types, _ := spec["policyTypes"].([]any)
-			if rules, _ := spec["ingress"].([]any); slices.Contains(types, any("Ingress")) {
-				set(append(slices.Clip(rules), object{"from": []object{{"namespaceSelector": object{}}}}))
-				reverts = append(reverts, func() { set(rules) })
+			before, after := object{}, object{}
+			for direction, peers := range map[string]string{"Ingress": "from", "Egress": "to"} {
+				if field := strings.ToLower(direction); slices.Contains(types, any(direction)) {
+					rules, _ := spec[field].([]any)
+					before[field], after[field] = rules, append(slices.Clip(rules), object{peers: []object{{"namespaceSelector": object{}}}})
+				}
 			}
+			c.api.mergePatch(o, toJSON(object{"spec": after}))
+			reverts = append(reverts, func() { c.api.mergePatch(o, toJSON(object{"spec": before})) })
 		}
 	}
 	return func() {
