@@ -78,8 +78,13 @@ func (b *Cluster) planReversal(ctx context.Context, t *target, r api.ApplyReques
 					command.ChangeName(t.Number), describe(name))
 			}
 			p.puts = append(p.puts, generated(o))
-			if tool := managedBy(edit{before: o, after: o}); live == nil && tool != "" {
+			switch tool := managedBy(edit{before: o, after: o}); {
+			case tool == "":
+			case live == nil:
 				p.warnings = append(p.warnings, fmt.Sprintf("%s was applied by %s; if its source no longer has it, restore it there too", describe(name), tool))
+			case t.entry.Cause == state.SourceKubernetes:
+				p.warnings = append(p.warnings, fmt.Sprintf("%s is applied by %s; if the change came from its source, revert it there too; "+
+					"a label or an annotation that this undo restores stays until you remove it with kubectl", describe(name), tool))
 			}
 		}
 		p.undo.edits = append(p.undo.edits, api.PolicyText{PolicyName: name, Before: current, After: text})

@@ -107,6 +107,23 @@ func TestUndoOfPruningWarnsOfTheSource(t *testing.T) {
 	}
 }
 
+func TestUndoOfRemovedAnnotationWarnsOfTheSource(t *testing.T) {
+	const tracked = ", labels: {kustomize.toolkit.fluxcd.io/name: store}"
+	const owned = ", managedFields: [{manager: kustomize-controller, fieldsV1: {'f:spec': {}}}]"
+	c := newCluster(t, dbPolicy("db", "api", tracked+owned))
+	name := api.PolicyName{Kind: "Policy", Namespace: "shop", Name: "db"}
+	before := dbPolicy("db", "api", tracked+", annotations: {bulkhead.dev/workload-mode: enforce}")
+	at := time.Now().Add(-time.Minute)
+	n := uint64(at.Unix())
+	c.objectHistory = &api.ObjectHistory{Since: n - 1, Changes: []api.ObjectChange{
+		{Number: n, Time: at, Policies: []api.PolicyEdit{{PolicyName: name, Before: before}}},
+	}}
+
+	if result := c.apply(undoing(n)); !strings.Contains(strings.Join(result.Warnings, "\n"), `is applied by Flux ("store")`) {
+		t.Errorf("got the warnings %q", result.Warnings)
+	}
+}
+
 func TestUndoRestoresModeByCommand(t *testing.T) {
 	c := newCluster(t)
 	db := []string{"shop/db"}

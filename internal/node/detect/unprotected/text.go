@@ -41,7 +41,7 @@ func (w *Watcher) alertOf(ctx context.Context, s *state.State, e episode, group 
 		a.Reason, a.Advice, a.Client.Workload = r.Reason, r.Advice, state.RulesKey(r.Workload)
 	case kindNew:
 		a.Severity = alert.Medium
-		a.Reason = fmt.Sprintf("all other services of %s are enforced, but not the new %s", e.Scope, namesOf(words, group))
+		a.Reason = fmt.Sprintf("all other services of %s are enforced, but nothing restricts the new %s", e.Scope, namesOf(words, group))
 		a.Advice = "protect it: " + suggest(&a, protecting(words, group)) + "; if it is meant to be open, acknowledge this alert"
 	default:
 		a.Details.AddAffected(storedNames(group)...)
@@ -53,8 +53,8 @@ func (w *Watcher) alertOf(ctx context.Context, s *state.State, e episode, group 
 			return slices.ContainsFunc(list, func(x advice.Advice) bool { return x.Purpose == p })
 		}
 		if has(advice.Relabel) {
-			label = "restore the labels in their source, which Argo CD or Flux would apply again; " +
-				"to restore them now, which replaces the pods of a patched template: "
+			label = "restore the labels in their source if they were changed there, because Argo CD or Flux would apply them again; " +
+				"to restore them now (a patch of a template replaces its pods): "
 		}
 		if has(advice.Protect) {
 			label = "restore the missing policies from their source, or write new ones: "
