@@ -144,17 +144,23 @@ func (r *run) effectOf(b rollout.Batch) (lines []EffectLine) {
 
 // withAnswersOf returns the effect of a step with the answers that the other ends give after its whole batch.
 func withAnswersOf(batch *api.Effect, step api.Effect) *api.Effect {
-	answers := map[[3]string]string{}
+	// The ports of a row in the batch may be those of several steps. Such a row is used if none has the same ports.
+	type gain struct{ service, direction, peer, ports string }
+	answers := map[gain]string{}
 	for _, c := range gainsOf(batch).Changes {
-		if end := [3]string{c.Service, c.Direction, c.Peer}; c.Gains != "" {
-			answers[end] = cmp.Or(answers[end], c.DeniedByPeer)
+		if c.Gains != "" {
+			anyPorts := gain{c.Service, c.Direction, c.Peer, ""}
+			answers[anyPorts] = cmp.Or(answers[anyPorts], c.DeniedByPeer)
+			answers[gain{c.Service, c.Direction, c.Peer, c.Gains}] = c.DeniedByPeer
 		}
 	}
 
 	step.Changes = slices.Clone(step.Changes)
 	for i, c := range step.Changes {
-		if answer, isKnown := answers[[3]string{c.Service, c.Direction, c.Peer}]; isKnown {
-			step.Changes[i].DeniedByPeer = answer
+		for _, ports := range []string{"", c.Gains} {
+			if answer, isKnown := answers[gain{c.Service, c.Direction, c.Peer, ports}]; isKnown {
+				step.Changes[i].DeniedByPeer = answer
+			}
 		}
 	}
 	return &step

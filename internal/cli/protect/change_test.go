@@ -24,3 +24,14 @@ func TestCaveatIsThatOfTheBatch(t *testing.T) {
 		}
 	}
 }
+
+func TestCaveatStaysWithItsPorts(t *testing.T) {
+	e := api.Effect{Changes: []api.PermissionChange{
+		{Service: "shop/web", Direction: "egress", Peer: "shop/db", Gains: "TCP/80"},
+		{Service: "shop/web", Direction: "egress", Peer: "shop/db", Gains: "TCP/81", Temporary: true, DeniedByPeer: "db denies"},
+	}}
+	b := rollout.Batch{Steps: []*rollout.Step{{Action: rollout.Update, Effect: e}}, Preview: api.Preview{Effect: &e}}
+	if got := (&run{env: &cli.Env{}}).effectOf(b); len(got) != 2 || got[0].Caveat != "" || got[1].Caveat == "" {
+		t.Errorf("got %+v, want a caveat only for TCP/81", got)
+	}
+}

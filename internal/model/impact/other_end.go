@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
-	"github.com/bulkhead-firewall/bulkhead/internal/directory"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
+	"github.com/bulkhead-firewall/bulkhead/internal/portset"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/effect"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -67,12 +67,9 @@ func (o *otherEnds) mark(rows []api.PermissionChange, changes []timedChange) {
 // examine adds the answers to the gain of a change to earlier ones.
 func (o *otherEnds) examine(c effect.Change, a answers) answers {
 	members, examined := 0, 0
-	for pod := range o.u.PodsOf(c) {
+	for pod := range o.u.PodsOf(c, o.now) {
 		if a.blocks && a.hasOthers {
 			break
-		}
-		if pod != c.Peer && o.isGone(pod) {
-			continue
 		}
 		members++
 		access := o.accessOf(end{pod, opposite[c.Direction]})
@@ -89,8 +86,14 @@ func (o *otherEnds) examine(c effect.Change, a answers) answers {
 		if len(families) == 0 { // the two ends cannot call each other
 			continue
 		}
-		denied := c.Gained.Without(effect.AllowedBy(slices.Concat(families...)))
-		a.hasOthers = a.hasOthers || !denied.Equal(c.Gained)
+		allowed := effect.AllowedBy(slices.Concat(families...))
+		denied := c.Gained.Without(allowed)
+		if len(pod.Addrs) == 1 && pod.Addrs[0].Is4() { // no packet to or from it has the ICMP of the other family
+			denied = denied.Without(portset.ICMP6)
+		} else if len(pod.Addrs) == 1 {
+			denied = denied.Without(portset.ICMP4)
+		}
+		a.hasOthers = a.hasOthers || len(c.Gained.And(allowed)) > 0
 		if len(denied) > 0 && !a.blocks {
 			a.denier, a.blocks = pod, whyNotBlocked(o.u, pod, o.modes) == ""
 		}
@@ -109,15 +112,6 @@ func (o *otherEnds) accessOf(e end) *effect.Access {
 	}
 	o.access[e] = access
 	return access
-}
-
-// isGone reports whether a service has not run for so long that its policies are of no interest.
-func (o *otherEnds) isGone(pod *effect.Party) bool {
-	if pod.Kind != effect.Stopped {
-		return false
-	}
-	r := o.u.View.Remembered(pod.Workload.Service)
-	return r != nil && o.now.Sub(r.Last) > directory.GoneAfter
 }
 
 func (o *otherEnds) describe(a answers) string {

@@ -45,6 +45,8 @@ func TestGainOfWidePeer(t *testing.T) {
 		othersAdmit      bool // by a policy
 		dbAddr           string
 		dbEnds           bool
+		closesShop       bool
+		isDual           bool // the client
 		want             string
 	}{
 		"its only service denies": {egress: inShop, want: "the policies of shop/db still deny them"},
@@ -53,9 +55,11 @@ func TestGainOfWidePeer(t *testing.T) {
 		"many have no policy":     {egress: anywhere, dbAdmits: "{}", others: maxExamined},
 		"too many to examine": {egress: anywhere, dbAdmits: "{}", others: maxExamined, othersAdmit: true,
 			want: "the policies at the other end may still deny some of them"},
-		"the denier has gone":    {egress: anywhere, others: 2, dbEnds: true},
-		"it has another family":  {egress: anywhere, others: 2, dbAddr: "fd00::1"},
-		"the denier is excepted": {egress: "{action: Deny, to: [{podSelector: {matchLabels: {app: db}}}]}, " + anywhere, others: 2},
+		"the denier has gone":     {egress: anywhere, others: 2, dbEnds: true},
+		"only future pods remain": {egress: inShop, dbEnds: true, closesShop: true, want: "the policies of every pod of shop still deny them"},
+		"it lacks one family":     {egress: "{to: [{namespaceSelector: {}}]}", dbAdmits: "{}", isDual: true},
+		"it has another family":   {egress: anywhere, others: 2, dbAddr: "fd00::1"},
+		"the denier is excepted":  {egress: "{action: Deny, to: [{podSelector: {matchLabels: {app: db}}}]}, " + anywhere, others: 2},
 	} {
 		ix := identity.NewIndex("n1")
 		services := []string{"shop/db", "shop/web"}
@@ -68,6 +72,9 @@ func TestGainOfWidePeer(t *testing.T) {
 			if i == 0 && tt.dbAddr != "" {
 				w.Addrs[0] = netip.MustParseAddr(tt.dbAddr)
 			}
+			if i == 1 && tt.isDual {
+				w.Addrs = append(w.Addrs, netip.MustParseAddr("fd00::2"))
+			}
 			ix.Upsert(w)
 		}
 		if tt.dbEnds {
@@ -75,6 +82,9 @@ func TestGainOfWidePeer(t *testing.T) {
 		}
 
 		db := fmt.Sprintf(spec, "db", "", tt.dbAdmits)
+		if tt.closesShop {
+			db += "{apiVersion: bulkhead.dev/v1alpha1, kind: Policy, metadata: {name: all, namespace: shop}, spec: {podSelector: {}}}\n---\n"
+		}
 		if tt.othersAdmit {
 			db += "{apiVersion: bulkhead.dev/v1alpha1, kind: Policy, metadata: {name: all, namespace: blog}, spec: {podSelector: {}, ingress: [{}]}}\n---\n"
 		}

@@ -6,7 +6,9 @@ import (
 	"reflect"
 	"slices"
 	"strings"
+	"time"
 
+	"github.com/bulkhead-firewall/bulkhead/internal/directory"
 	"github.com/bulkhead-firewall/bulkhead/internal/portset"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -22,8 +24,9 @@ type Change struct {
 	Gained, Lost portset.Set
 }
 
-// PodsOf yields the services that the peer of a change includes. If there is none, it yields a peer that stands for future pods.
-func (u *Universe) PodsOf(c Change) iter.Seq[*Party] {
+// PodsOf yields the services that a wide peer of a change includes, without those that have gone. If there is none, it yields
+// the peer itself, unless that is no pod.
+func (u *Universe) PodsOf(c Change, now time.Time) iter.Seq[*Party] {
 	var candidates []*Party
 	switch {
 	case c.Peer == u.Stranger:
@@ -37,7 +40,7 @@ func (u *Universe) PodsOf(c Change) iter.Seq[*Party] {
 		for _, p := range candidates {
 			isExcepted := slices.Contains(c.Except, p) || slices.Contains(c.Except, p.Parent)
 			callsItself := p == c.Subject && p.replica == nil // that traffic is not filtered
-			if !p.IsService() || isExcepted || callsItself {
+			if !p.IsService() || isExcepted || callsItself || u.isGone(p, now) {
 				continue
 			}
 			if found = true; !yield(p) {
@@ -48,6 +51,14 @@ func (u *Universe) PodsOf(c Change) iter.Seq[*Party] {
 			yield(c.Peer)
 		}
 	}
+}
+
+func (u *Universe) isGone(p *Party, now time.Time) bool {
+	if p.Kind != Stopped {
+		return false
+	}
+	r := u.View.Remembered(p.Workload.Service)
+	return r != nil && now.Sub(r.Last) > directory.GoneAfter
 }
 
 // Changes yields the differences between two sets, by subject, direction and peer. Both sets must be as of the same time;

@@ -7,6 +7,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
+	"github.com/bulkhead-firewall/bulkhead/internal/naming"
 )
 
 // The protection of a service is that of its weakest workload. It therefore rises while a canary with a stricter policy runs
@@ -17,30 +18,58 @@ const replaceTime = 5 * time.Minute
 
 // provisional has the parts that a record has gained only because weaker workloads have ended.
 type provisional struct {
-	parts parts
-	until time.Time
+	parts   parts
+	until   time.Time
+	earlier []*identity.Workload // include those that have ended
 }
 
-// noteProvisional remembers the gains of a service that its workloads at the previous check would still lack.
+// isLikeAny reports whether a workload has the labels of one in a list, apart from those that a controller generates.
+func isLikeAny(x *identity.Workload, list []*identity.Workload) bool {
+	isCovered := func(a, b identity.Labels) bool {
+		for key, value := range a {
+			if other, has := b[key]; !naming.PerWorkload[key] && (!has || other != value) {
+				return false
+			}
+		}
+		return true
+	}
+	return slices.ContainsFunc(list, func(o *identity.Workload) bool { return isCovered(x.Labels, o.Labels) && isCovered(o.Labels, x.Labels) })
+}
+
+// rememberRunning notes the workloads of a check. A known service that does not run keeps its last ones.
+func (w *Watcher) rememberRunning(running members) {
+	maps.DeleteFunc(w.ran, func(sub subject, _ []*identity.Workload) bool {
+		_, known := w.records[sub]
+		return !known
+	})
+	maps.Copy(w.ran, running)
+}
+
+// noteProvisional remembers the gains of a service that its previous workloads would still lack.
 func (w *Watcher) noteProvisional(s *state.State, sub subject, workloads []*identity.Workload, gained parts, now time.Time) {
 	earlier := w.ran[sub]
-	isNew := func(x *identity.Workload) bool { return !slices.ContainsFunc(earlier, x.SameLabels) }
+	isNew := func(x *identity.Workload) bool { return !isLikeAny(x, earlier) }
 	if gained == 0 || slices.ContainsFunc(workloads, isNew) {
 		return
 	}
 	if gained &^= protectionOf(s, sub, earlier).active(); gained != 0 {
-		w.provisional[sub] = provisional{w.provisional[sub].parts | gained, now.Add(replaceTime)}
+		p := w.provisional[sub]
+		w.provisional[sub] = provisional{p.parts | gained, now.Add(replaceTime), slices.Concat(p.earlier, earlier)}
 	}
 }
 
-// withdrawProvisional lowers the records whose provisional parts have ended without a change of policies or modes.
+// withdrawProvisional lowers the records whose provisional parts have ended only because the earlier workloads are back.
 func (w *Watcher) withdrawProvisional(s *state.State, running members) {
 	maps.DeleteFunc(w.provisional, func(_ subject, p provisional) bool { return !w.env.Now().Before(p.until) })
 	for sub, p := range w.provisional {
 		hasCause := w.lapses[sub] != nil && len(w.lapses[sub].causes) > 0
-		if hasCause || len(running[sub]) == 0 {
+		isNewAndWeaker := func(x *identity.Workload) bool {
+			return !isLikeAny(x, p.earlier) && p.parts&^protectionOf(s, sub, []*identity.Workload{x}).active() != 0
+		}
+		if hasCause || len(running[sub]) == 0 || slices.ContainsFunc(running[sub], isNewAndWeaker) {
 			continue
 		}
+
 		recorded := w.records[sub].Parts
 		if ended := recorded & p.parts &^ protectionOf(s, sub, running[sub]).active(); ended != 0 {
 			w.accept(sub, recorded&^ended)

@@ -16,7 +16,7 @@ func (r *rig) runWeb(name, track string, ownership identity.Ownership) {
 	r.now = r.now.Add(time.Second)
 	r.Index.Upsert(identity.Workload{
 		ID: name, Namespace: "shop", Name: name, Local: true, Source: identity.SourceCNI, Since: r.now, Ownership: ownership,
-		Labels: identity.Labels{"app": "web", "track": track}, Service: identity.Service{Namespace: "shop", Name: "web"},
+		Labels: identity.Labels{"app": "web", "track": track, "pod-template-hash": name}, Service: identity.Service{Namespace: "shop", Name: "web"},
 		Addrs: []netip.Addr{netip.AddrFrom4([4]byte{10, 0, byte(r.now.Unix() >> 8), byte(r.now.Unix())})},
 	})
 }
@@ -31,7 +31,15 @@ func TestStricterCanaryRunsAlone(t *testing.T) {
 		then  func(*rig)
 		want  []string
 	}{
-		"the stable pod is replaced":  {alone: time.Minute, then: stableReturns},
+		"the stable pod is replaced": {alone: time.Minute, then: stableReturns},
+		"another weak pod starts":    {alone: time.Minute, then: func(r *rig) { r.runWeb("next", "typo", identity.ByOwner) }, want: []string{lost}},
+		"both restart": {then: func(r *rig) {
+			r.end("canary")
+			r.pass(10 * time.Second)
+			r.runWeb("first", "canary", identity.ByOwner)
+			r.pass(10 * time.Second)
+			stableReturns(r)
+		}},
 		"the canary had taken over":   {alone: time.Hour, then: stableReturns, want: []string{lost}},
 		"its policy is deleted early": {alone: time.Minute, then: func(r *rig) { r.object("shop/canary", "") }, want: []string{lost}},
 	} {
@@ -65,6 +73,20 @@ func TestStrayCanaryRunsAlone(t *testing.T) {
 	r.pass(time.Hour)
 	r.runWeb("next", "stable", identity.ByOwner)
 	r.expect()
+}
+
+func TestStrayPodsAreWatched(t *testing.T) {
+	r := newRig(t, inKubernetes)
+	r.runWeb("owned", "stable", identity.ByOwner)
+	r.label("shop", enforce)
+	r.expect()
+	r.end("owned")
+	r.runWeb("bare", "stable", identity.ByLabels)
+	r.object("shop/web", webIngress)
+	r.expect()
+
+	r.object("shop/web", "")
+	r.expect("shop/web lost the isolation of ingress")
 }
 
 func TestPluginDeletesPolicyOfOneTrack(t *testing.T) {

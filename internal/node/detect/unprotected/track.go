@@ -10,6 +10,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/directory"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
+	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
 // maxCauses limits the changes that are remembered for one lapse.
@@ -167,7 +168,6 @@ func (w *Watcher) accept(sub subject, remaining parts, deleted ...string) {
 
 // observe records the services that are new, and raises the records of those that lack nothing.
 func (w *Watcher) observe(s *state.State, running members, now time.Time) {
-	isManaged := func(x *identity.Workload) bool { return !w.env.Index.IsStray(x) }
 	var fresh []subject
 	allEnforced := map[string]bool{} // has the scopes with known services
 	for sub, workloads := range running {
@@ -187,7 +187,7 @@ func (w *Watcher) observe(s *state.State, running members, now time.Time) {
 			fresh = append(fresh, sub)
 		case r.Parts&^active != 0:
 		case s.Modes.Resolve(sub.Service).Source == state.FromResponse: // it will end
-		case known && !slices.ContainsFunc(workloads, isManaged): // a stray pod has another mode than its service
+		case known && active != 0 && w.onlyStraysEnforce(s, sub, workloads):
 		default:
 			w.noteProvisional(s, sub, workloads, active&^r.Parts, now)
 			w.raise(sub, w.describe(s, workloads, r, active), now)
@@ -204,6 +204,12 @@ func (w *Watcher) observe(s *state.State, running members, now time.Time) {
 			w.raise(sub, r, now)
 		}
 	}
+}
+
+// onlyStraysEnforce reports whether the mode of some workloads is stricter than that of their service, because they have no owner.
+func (w *Watcher) onlyStraysEnforce(s *state.State, sub subject, workloads []*identity.Workload) bool {
+	isManaged := func(x *identity.Workload) bool { return !w.env.Index.IsStray(x) }
+	return !slices.ContainsFunc(workloads, isManaged) && s.Modes.Resolve(sub.Service).Mode != policy.Enforce
 }
 
 // isOpenElsewhere reports whether the scope of a service has an unrestricted workload that another host watches. The service

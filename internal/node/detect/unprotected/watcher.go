@@ -63,7 +63,7 @@ type Watcher struct {
 	sent    map[string]string // the essence of each open alert that this daemon has sent, by episode
 	reads   reads
 
-	ran         members // at the previous check
+	ran         members // at the last check that saw each subject run
 	provisional map[subject]provisional
 
 	lastCause time.Time // of any lapse
@@ -112,7 +112,7 @@ type cause struct {
 // New creates the Watcher. Call Connect before using it.
 func New(e env.Env, desired *desired.State) *Watcher {
 	w := &Watcher{env: e, desired: desired, queued: make(chan struct{}, 1), lapses: map[subject]*lapse{}, sent: map[string]string{}}
-	w.provisional = map[subject]provisional{}
+	w.ran, w.provisional = members{}, map[subject]provisional{}
 	shared := e.Ledger
 	if shared == nil {
 		w.private = ledger.New(e.Store, e.Hub, e.Log, e.Now)
@@ -218,7 +218,7 @@ func (w *Watcher) Check(ctx context.Context) {
 	running := w.running(s, nil)
 	w.withdrawProvisional(s, running)
 	w.observe(s, running, w.env.Now())
-	w.ran = running
+	w.rememberRunning(running)
 	listed := w.hooks.Alerts(alert.Unprotected)
 	w.acceptAcknowledged(s, running, listed)
 	found, waiting := w.findings(ctx, s, running)
@@ -268,7 +268,8 @@ func (w *Watcher) load(s *state.State) (watches bool) {
 			return isInKubernetes && node < cfg.Node
 		}
 		if slices.ContainsFunc(alive, precedes) {
-			w.records, w.ran, w.checked = nil, nil, time.Time{}
+			w.records, w.checked = nil, time.Time{}
+			clear(w.ran)
 			clear(w.provisional)
 			clear(w.lapses)
 			clear(w.sent)
