@@ -3,6 +3,7 @@ package alert
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/bulkhead-firewall/bulkhead/internal/text/advice"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
@@ -46,6 +47,28 @@ func (a *Alert) adviseQuarantine() {
 	if a.Advice != "" {
 		a.Advice += "; "
 	}
-	a.Advice += "to cut it off: " + a.Suggest(cut, advice.Quarantine, a.Client.Service)
+	a.Advice += toCutOff + a.Suggest(cut, advice.Quarantine, a.Client.Service)
 	a.Details.Commands = command.Collect(a.Details.Commands, cut)
+}
+
+// toCutOff introduces the advice to quarantine a client, which is the last one.
+const toCutOff = "to cut it off: "
+
+// WithdrawQuarantine removes the advice to quarantine from a delivered alert if hasEnded reports that nothing is left to cut off.
+func (a *Alert) WithdrawQuarantine(hasEnded func(*Alert) bool) {
+	if a.Details == nil {
+		return
+	}
+	d := a.Details
+	i := slices.IndexFunc(d.Advice, func(x advice.Advice) bool { return x.Purpose == advice.Quarantine })
+	if i < 0 || a.Kind == Unprotected || !hasEnded(a) { // that kind restores a quarantine, whatever runs
+		return
+	}
+
+	cut := d.Advice[i].Command
+	d.Advice = slices.Concat(d.Advice[:i], d.Advice[i+1:]) // copies of the alert share the arrays
+	d.Commands = slices.DeleteFunc(slices.Clone(d.Commands), func(c string) bool { return c == cut })
+	if rest, found := strings.CutSuffix(a.Advice, toCutOff+cut); found {
+		a.Advice = strings.TrimSuffix(rest, "; ")
+	}
 }

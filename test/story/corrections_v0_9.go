@@ -430,6 +430,15 @@ var correctionsOfV09 = []*correction{
 		},
 	},
 	{
+		since: "v0.9.0", commands: "`alerts`, `protect`",
+		result: "They do not advise `quarantine` for an alert whose workloads have ended, because that command is refused.",
+		explains: func(d difference) bool {
+			want, _ := d.want.(string)
+			lacksCommand := strings.HasSuffix(d.subject, ".details.commands[]") && d.got == nil
+			return d.in("alerts", "alerts show") && lacksCommand && strings.Contains(want, "bulkhead quarantine ")
+		},
+	},
+	{
 		since: "v0.9.0", commands: "`alerts`",
 		result: "A quarantine no longer removes `passed` from the calls that policy has allowed since their denial. " +
 			"If all calls of a client's alert have it, those that the quarantine blocks open an alert with a new ID.",

@@ -34,8 +34,11 @@ func (r *run) decisions() (out Decisions) {
 	}
 	for _, id := range slices.Sorted(maps.Keys(sweeps)) {
 		client := sweeps[id][0].Client
-		out.Sweeps = append(out.Sweeps, r.invoked(rollout.Sayf("%s tried %s that policy denies; to cut it off: %s",
-			r.Facts.Words.End(client), cli.Plural(len(sweeps[id]), "port", "ports"), r.Facts.Suggest(advice.Quarantine, command.Quarantine(id), client))))
+		sweep := rollout.Sayf("%s tried %s that policy denies", r.Facts.Words.End(client), cli.Plural(len(sweeps[id]), "port", "ports"))
+		if r.Facts.CanCutOff(id) {
+			sweep = rollout.Sayf("%s; to cut it off: %s", sweep, r.Facts.Suggest(advice.Quarantine, command.Quarantine(id), client))
+		}
+		out.Sweeps = append(out.Sweeps, r.invoked(sweep))
 	}
 
 	out.Total = len(unnamed)

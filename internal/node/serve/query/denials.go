@@ -13,7 +13,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/node/detect/alerting"
 )
 
-// CheckDenials withdraws the advice to deny from alerts if that command would be refused, and returns the same list.
+// CheckDenials withdraws the advice to deny or to quarantine from alerts if that command would be refused, and returns the same list.
 // It queries no other node, so of a client that runs elsewhere it knows the recorded calls, but not the DNS responses.
 func (q *Service) CheckDenials(list []alert.Alert) []alert.Alert {
 	r := &api.PatchRequest{Deny: true}
@@ -35,8 +35,10 @@ func (q *Service) CheckDenials(list []alert.Alert) []alert.Alert {
 		}
 		return len(trial.Patch.Obstacles) > 0
 	}
+	hasEnded := func(a *alert.Alert) bool { return len(runningClients(q.Index.View(), a)) == 0 }
 	for i := range list {
 		list[i].WithdrawDenials(isRefused)
+		list[i].WithdrawQuarantine(hasEnded)
 	}
 	return list
 }

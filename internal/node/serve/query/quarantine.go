@@ -162,18 +162,24 @@ func (q *Service) workloadsOfAlert(view *identity.View, id string, lift bool) (n
 	}
 
 	for _, a := range list {
-		for _, name := range append([]string{a.Client.Workload}, a.Details.Workloads...) {
-			s, _ := identity.ParseService(name)
-			if w := view.Find(s.Namespace, s.Name); w != nil && state.Runs(w) && w.Service.String() == a.Client.Service {
-				names = append(names, name)
-			}
-		}
+		names = append(names, runningClients(view, &a)...)
 	}
 	if len(names) == 0 {
 		return nil, nil, api.Errorf(api.BadRequest, "alert %s: its client, %s, has no running workload that took part; "+
 			"name a workload or a service instead", id, list[0].Client.Service)
 	}
 	return ordered.Union(names), &list[0], nil
+}
+
+// runningClients returns the workloads that have taken part in an alert as its client, and still run.
+func runningClients(view *identity.View, a *alert.Alert) (names []string) {
+	for _, name := range append([]string{a.Client.Workload}, a.Details.Workloads...) {
+		s, _ := identity.ParseService(name)
+		if w := view.Find(s.Namespace, s.Name); w != nil && state.Runs(w) && w.Service.String() == a.Client.Service {
+			names = append(names, name)
+		}
+	}
+	return names
 }
 
 // checkTarget returns an error if an order would cut nothing off.

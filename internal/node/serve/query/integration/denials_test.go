@@ -66,6 +66,27 @@ var alertedServers = map[string]alert.Party{
 	"name":    {Service: "world", Addr: netip.MustParseAddr("192.0.2.80"), Name: "files.example.com"},
 }
 
+func TestQuarantineIsAdvisedWhileTheClientRuns(t *testing.T) {
+	n := withAlerts(t, alertedServers["service"], 0, 1, 0)
+	now := n.Alerts.List.Now()
+	n.Alerts.List.Add(alert.Alert{Kind: alert.NewEdge, Severity: alert.High, Verdict: policy.Allow, Time: now, First: now, Last: now, Count: 1,
+		Client: alert.Party{Service: "team0/app0", Workload: "team0/pod0"}, Server: alertedServers["service"], Protocol: identity.TCP, Port: 443}, policy.Egress)
+	n.Alerts.List.Now = func() time.Time { return now.Add(time.Minute) }
+	n.Alerts.List.Due()
+
+	mentions := func() int {
+		a := n.Query.CheckDenials(n.Alerts.List.List())[0]
+		return strings.Count(fmt.Sprint(a.Advice, a.Details.Advice, a.Details.Commands), "bulkhead quarantine")
+	}
+	if got := mentions(); got != 3 {
+		t.Errorf("got the command %d times, want it in the sentence and in both lists", got)
+	}
+	n.Index.Withdraw("pod0", identity.SourceCNI)
+	if got := mentions(); got != 0 {
+		t.Errorf("got the command %d times after the client has ended", got)
+	}
+}
+
 // TestDenialsIgnoreUnrelatedEdges guards the dispatcher, which sends no other alert during the check.
 func TestDenialsIgnoreUnrelatedEdges(t *testing.T) {
 	const edges = 5000
