@@ -23,17 +23,25 @@ type provisional struct {
 	earlier []*identity.Workload // include those that have ended
 }
 
-// isLikeAny reports whether a workload has the labels of one in a list, apart from those that a controller generates.
-func isLikeAny(x *identity.Workload, list []*identity.Workload) bool {
-	isCovered := func(a, b identity.Labels) bool {
-		for key, value := range a {
-			if other, has := b[key]; !naming.PerWorkload[key] && (!has || other != value) {
-				return false
-			}
-		}
-		return true
-	}
-	return slices.ContainsFunc(list, func(o *identity.Workload) bool { return isCovered(x.Labels, o.Labels) && isCovered(o.Labels, x.Labels) })
+// isLikeAny reports whether a workload may be the replacement of one in a list. It must have the same protection, because
+// a policy may select one of the labels that a replacement changes.
+func isLikeAny(s *state.State, sub subject, x *identity.Workload, list []*identity.Workload) bool {
+	labels, protection := lastingLabels(x), partsOfOne(s, sub, x)
+	return slices.ContainsFunc(list, func(o *identity.Workload) bool {
+		return maps.Equal(labels, lastingLabels(o)) && protection == partsOfOne(s, sub, o)
+	})
+}
+
+// lastingLabels returns the labels that a replacement keeps, even on another node or in the next version.
+func lastingLabels(x *identity.Workload) identity.Labels {
+	labels := maps.Clone(x.Labels)
+	maps.DeleteFunc(labels, func(key, value string) bool { return naming.IsVolatile(key, value) || naming.IsPlacement(key) })
+	return labels
+}
+
+// partsOfOne returns the protection that a service would have if only one workload ran.
+func partsOfOne(s *state.State, sub subject, x *identity.Workload) parts {
+	return protectionOf(s, sub, []*identity.Workload{x}).active()
 }
 
 // rememberRunning notes the workloads of a check. A known service that does not run keeps its last ones.
@@ -48,7 +56,7 @@ func (w *Watcher) rememberRunning(running members) {
 // noteProvisional remembers the gains of a service that its previous workloads would still lack.
 func (w *Watcher) noteProvisional(s *state.State, sub subject, workloads []*identity.Workload, gained parts, now time.Time) {
 	earlier := w.ran[sub]
-	isNew := func(x *identity.Workload) bool { return !isLikeAny(x, earlier) }
+	isNew := func(x *identity.Workload) bool { return !isLikeAny(s, sub, x, earlier) }
 	if gained == 0 || slices.ContainsFunc(workloads, isNew) {
 		return
 	}
@@ -64,7 +72,7 @@ func (w *Watcher) withdrawProvisional(s *state.State, running members) {
 	for sub, p := range w.provisional {
 		hasCause := w.lapses[sub] != nil && len(w.lapses[sub].causes) > 0
 		isNewAndWeaker := func(x *identity.Workload) bool {
-			return !isLikeAny(x, p.earlier) && p.parts&^protectionOf(s, sub, []*identity.Workload{x}).active() != 0
+			return p.parts&^partsOfOne(s, sub, x) != 0 && !isLikeAny(s, sub, x, p.earlier)
 		}
 		if hasCause || len(running[sub]) == 0 || slices.ContainsFunc(running[sub], isNewAndWeaker) {
 			continue

@@ -12,13 +12,21 @@ import (
 )
 
 // runWeb starts a pod of shop/web.
-func (r *rig) runWeb(name, track string, ownership identity.Ownership) {
+func (r *rig) runWeb(name, track string, ownership identity.Ownership, edits ...func(*identity.Workload)) {
 	r.now = r.now.Add(time.Second)
-	r.Index.Upsert(identity.Workload{
+	w := identity.Workload{
 		ID: name, Namespace: "shop", Name: name, Local: true, Source: identity.SourceCNI, Since: r.now, Ownership: ownership,
 		Labels: identity.Labels{"app": "web", "track": track, "pod-template-hash": name}, Service: identity.Service{Namespace: "shop", Name: "web"},
 		Addrs: []netip.Addr{netip.AddrFrom4([4]byte{10, 0, byte(r.now.Unix() >> 8), byte(r.now.Unix())})},
-	})
+	}
+	for _, edit := range edits {
+		edit(&w)
+	}
+	r.Index.Upsert(w)
+}
+
+func labeled(key, value string) func(*identity.Workload) {
+	return func(w *identity.Workload) { w.Labels[key] = value }
 }
 
 const webIngress = "podSelector: {matchLabels: {app: web}}, policyTypes: [Ingress]"
@@ -33,6 +41,9 @@ func TestStricterCanaryRunsAlone(t *testing.T) {
 	}{
 		"the stable pod is replaced": {alone: time.Minute, then: stableReturns},
 		"another weak pod starts":    {alone: time.Minute, then: func(r *rig) { r.runWeb("next", "typo", identity.ByOwner) }, want: []string{lost}},
+		"it returns in another zone and version": {alone: time.Minute, then: func(r *rig) {
+			r.runWeb("next", "stable", identity.ByOwner, labeled("topology.kubernetes.io/zone", "b"), labeled("version", "v2"))
+		}},
 		"both restart": {then: func(r *rig) {
 			r.end("canary")
 			r.pass(10 * time.Second)
@@ -56,6 +67,32 @@ func TestStricterCanaryRunsAlone(t *testing.T) {
 			r.pass(tt.alone)
 			tt.then(r)
 			r.expect(tt.want...)
+		})
+	}
+}
+
+// Protection that a rollout has brought is not provisional, however similar the pods are.
+func TestNextRolloutLosesWhatOneHasGained(t *testing.T) {
+	for key, with := range map[string]func(value string) func(*identity.Workload){
+		"version": func(value string) func(*identity.Workload) { return labeled("version", value) },
+		"bulkhead.dev/service-account": func(value string) func(*identity.Workload) {
+			return func(w *identity.Workload) { w.ServiceAccount = identity.AccountNamed(value) }
+		},
+	} {
+		t.Run(key, func(t *testing.T) {
+			r := newRig(t, inKubernetes)
+			r.runWeb("first", "stable", identity.ByOwner, with("v1"))
+			r.object("shop/web", "podSelector: {matchLabels: {"+key+": v2}}, policyTypes: [Ingress]")
+			r.label("shop", enforce)
+			r.expect()
+
+			r.end("first")
+			r.runWeb("second", "stable", identity.ByOwner, with("v2"))
+			r.expect()
+
+			r.end("second")
+			r.runWeb("third", "stable", identity.ByOwner, with("v3"))
+			r.expect("shop/web lost")
 		})
 	}
 }
