@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/gitops"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/policyhistory"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
@@ -83,8 +84,7 @@ func (b *Cluster) planReversal(ctx context.Context, t *target, r api.ApplyReques
 			case live == nil:
 				p.warnings = append(p.warnings, fmt.Sprintf("%s was applied by %s; if its source no longer has it, restore it there too", describe(name), tool))
 			case t.entry.Cause == state.SourceKubernetes:
-				p.warnings = append(p.warnings, fmt.Sprintf("%s is applied by %s; if the change came from its source, revert it there too; "+
-					"a label or an annotation that this undo restores stays until you remove it with kubectl", describe(name), tool))
+				p.warnings = append(p.warnings, revertInSource(describe(name), tool))
 			}
 		}
 		p.undo.edits = append(p.undo.edits, api.PolicyText{PolicyName: name, Before: current, After: text})
@@ -93,6 +93,12 @@ func (b *Cluster) planReversal(ctx context.Context, t *target, r api.ApplyReques
 		return nil, err
 	}
 	return p, b.planUndoOfModes(ctx, p, r)
+}
+
+// revertInSource is the warning for undoing a change that may have come from the source of a tool.
+func revertInSource(object, tool string) string {
+	return fmt.Sprintf("%s is applied by %s; if the change came from its source, revert it there too; "+
+		"a label or an annotation that this undo restores stays until you remove it with kubectl", object, tool)
 }
 
 // revertedPolicies returns the objects that have a part of a change, each with that part.
@@ -132,6 +138,13 @@ func (b *Cluster) planUndoOfModes(ctx context.Context, p *plan, r api.ApplyReque
 			return err
 		}
 		p.labels = append(p.labels, api.ModeLabel{Namespace: x.Namespace, Service: x.Service, Mode: x.Before})
+
+		tool := gitops.Applier((*gitops.Object)(live))
+		warning := revertInSource(live.String(), tool)
+		mayComeFromSource := tool != "" && t.entry.Cause == state.SourceKubernetes
+		if mayComeFromSource && x.Before != "" && !slices.Contains(p.warnings, warning) {
+			p.warnings = append(p.warnings, warning)
+		}
 	}
 
 	// Modes set by command return, unless that would replace a later one, such as the emergency switch.

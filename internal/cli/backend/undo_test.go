@@ -124,6 +124,25 @@ func TestUndoOfRemovedAnnotationWarnsOfTheSource(t *testing.T) {
 	}
 }
 
+func TestUndoOfRemovedModesWarnsOfTheSource(t *testing.T) {
+	const ofFlux = ", labels: {kustomize.toolkit.fluxcd.io/name: store}, " +
+		"managedFields: [{manager: kustomize-controller, fieldsV1: {'f:metadata': {'f:labels': {'f:kustomize.toolkit.fluxcd.io/name': {}}}}}]"
+	for metadata, want := range map[string]int{ofFlux: 1, "": 0} {
+		c := newCluster(t, "{apiVersion: v1, kind: Namespace, metadata: {name: git"+metadata+"}}")
+		at := time.Now().Add(-time.Minute)
+		n := uint64(at.Unix())
+		c.objectHistory = &api.ObjectHistory{Since: n - 1, Changes: []api.ObjectChange{{Number: n, Time: at, Modes: []api.ModeEdit{
+			{ModeLabel: api.ModeLabel{Namespace: "git"}, Before: "enforce"},
+			{ModeLabel: api.ModeLabel{Namespace: "git", Service: "db"}, Before: "alert"},
+		}}}}
+
+		warnings := c.apply(undoing(n)).Warnings
+		if got := strings.Count(strings.Join(warnings, "\n"), `is applied by Flux ("store")`); got != want {
+			t.Errorf("got the warnings %q, want %d about Flux", warnings, want)
+		}
+	}
+}
+
 func TestUndoRestoresModeByCommand(t *testing.T) {
 	c := newCluster(t)
 	db := []string{"shop/db"}

@@ -30,13 +30,9 @@ type Edit struct{ Before, After *Object }
 // Manager returns the tool that would revert the edit or conflict with it, or "".
 func (e Edit) Manager() string {
 	for _, c := range controllers {
-		if !c.reverts(e) {
-			continue
+		if c.reverts(e) {
+			return c.describe(e.Before)
 		}
-		if application := c.application(e.Before); application != "" {
-			return fmt.Sprintf("%s (%q)", c.name, application)
-		}
-		return c.name
 	}
 	return ""
 }
@@ -85,6 +81,14 @@ func (c *controller) application(o *Object) string {
 		}
 	}
 	return ""
+}
+
+// describe names the tool, and the application of an object if it has one.
+func (c *controller) describe(o *Object) string {
+	if application := c.application(o); application != "" {
+		return fmt.Sprintf("%s (%q)", c.name, application)
+	}
+	return c.name
 }
 
 // fields returns the tool's entries in the managed fields of an object.
@@ -144,8 +148,16 @@ func OwnsChangedKey(f metav1.ManagedFieldsEntry, e Edit) bool {
 }
 
 // IsTracked reports whether any tool applies an object.
-func IsTracked(o *Object) bool {
-	return slices.ContainsFunc(controllers, func(c controller) bool { return c.application(o) != "" || len(c.fields(o)) > 0 })
+func IsTracked(o *Object) bool { return Applier(o) != "" }
+
+// Applier returns the tool that applies an object, or "".
+func Applier(o *Object) string {
+	for _, c := range controllers {
+		if c.application(o) != "" || len(c.fields(o)) > 0 {
+			return c.describe(o)
+		}
+	}
+	return ""
 }
 
 // Replacer returns the tool that is told to overwrite the whole object at its next sync, or "".
