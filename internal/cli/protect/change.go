@@ -1,7 +1,6 @@
 package protect
 
 import (
-	"cmp"
 	"slices"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
@@ -142,25 +141,29 @@ func (r *run) effectOf(b rollout.Batch) (lines []EffectLine) {
 	return lines
 }
 
-// withAnswersOf returns the effect of a step with the answers that the other ends give after its whole batch.
+// withAnswersOf returns the effect of a step with the answers that the other ends give after its whole batch. It omits a gain
+// that the batch lists with other ports, because that row's answer may be about those.
 func withAnswersOf(batch *api.Effect, step api.Effect) *api.Effect {
-	// The ports of a row in the batch may be those of several steps. Such a row is used if none has the same ports.
-	type gain struct{ service, direction, peer, ports string }
-	answers := map[gain]string{}
+	type ends struct{ service, direction, peer string }
+	answers := map[ends]map[string]string{} // by ports
 	for _, c := range gainsOf(batch).Changes {
-		if c.Gains != "" {
-			anyPorts := gain{c.Service, c.Direction, c.Peer, ""}
-			answers[anyPorts] = cmp.Or(answers[anyPorts], c.DeniedByPeer)
-			answers[gain{c.Service, c.Direction, c.Peer, c.Gains}] = c.DeniedByPeer
+		if c.Gains == "" {
+			continue
 		}
+		key := ends{c.Service, c.Direction, c.Peer}
+		if answers[key] == nil {
+			answers[key] = map[string]string{}
+		}
+		answers[key][c.Gains] = c.DeniedByPeer
 	}
 
 	step.Changes = slices.Clone(step.Changes)
 	for i, c := range step.Changes {
-		for _, ports := range []string{"", c.Gains} {
-			if answer, isKnown := answers[gain{c.Service, c.Direction, c.Peer, ports}]; isKnown {
-				step.Changes[i].DeniedByPeer = answer
-			}
+		byPorts := answers[ends{c.Service, c.Direction, c.Peer}]
+		if answer, hasSamePorts := byPorts[c.Gains]; hasSamePorts {
+			step.Changes[i].DeniedByPeer = answer
+		} else if byPorts != nil {
+			step.Changes[i].Gains = ""
 		}
 	}
 	return &step

@@ -35,3 +35,16 @@ func TestCaveatStaysWithItsPorts(t *testing.T) {
 		t.Errorf("got %+v, want a caveat only for TCP/81", got)
 	}
 }
+
+func TestMergedGainIsListedOnce(t *testing.T) {
+	gain := func(ports, caveat string) api.Effect {
+		return api.Effect{Changes: []api.PermissionChange{{Service: "shop/web", Direction: "egress", Peer: "shop/db", Gains: ports, DeniedByPeer: caveat}}}
+	}
+	together := gain("TCP/80,81", "db denies some")
+	b := rollout.Batch{Preview: api.Preview{Effect: &together}, Steps: []*rollout.Step{
+		{Action: rollout.Update, Effect: gain("TCP/80", "")}, {Action: rollout.Update, Effect: gain("TCP/81", "db denies")},
+	}}
+	if got := (&run{env: &cli.Env{}}).effectOf(b); len(got) != 1 || got[0].Caveat != "db denies some" {
+		t.Errorf("got %+v, want only the gain of the batch", got)
+	}
+}
