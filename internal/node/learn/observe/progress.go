@@ -112,6 +112,9 @@ func (ob *Observer) progress(ev *Evidence) (total flow.Progress, services []flow
 	return total, services
 }
 
+// enoughCalls is the number of connections from which a service is ready, unless some of its edges are rare or recent.
+const enoughCalls = 150
+
 func learningRow(p flow.Progress) api.ServiceLearning {
 	out := api.ServiceLearning{
 		Edges:         p.Edges,
@@ -136,7 +139,7 @@ func learningRow(p flow.Progress) api.ServiceLearning {
 	case p.Ready: // no traffic is missing
 	case p.Calls == 0:
 		missing("no connection was seen")
-	case percent > 1 && p.Once == 0:
+	case percent > 1 && p.Once == 0 && p.Calls < enoughCalls:
 		missing("only %s seen", count.Of(p.Calls, "connection was", "connections were"))
 	case percent > 1:
 		missing("up to %.0f %% of calls may be new", percent)
