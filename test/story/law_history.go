@@ -155,10 +155,12 @@ func (k *checker) historyIsTrue(t *turn) {
 		k.require(t, "invents-"+row.Verdict, k.mayHaveHappened(row), "the history has %+v, but the call had the other verdict", row)
 		k.require(t, "has-loopback", row.Port != sidecarPort, "the history has %+v, which is the traffic of a pod with itself", row)
 	}
+	changes := k.records("changes", since)
 	for _, g := range calls.Gaps {
-		k.require(t, "gap-"+g.Reason, k.hasCause(g), "the history has the gap %v, although its daemon kept running", g)
+		isExplained := k.hasCause(g) || followsManyChanges(g, changes.Changes)
+		k.require(t, "gap-"+g.Reason, isExplained, "the history has the gap %v, although its daemon kept running", g)
 	}
-	k.changesAreRecorded(k.records("changes", since))
+	k.changesAreRecorded(changes)
 }
 
 // firstUnrecorded returns a call that has neither a row nor a gap. Repeats are only estimated, so it considers the first
@@ -247,6 +249,16 @@ func (k *checker) hasCause(g gap) bool {
 		changed := isDenial && t.overlaps(g.period) && (t.diverged || !t.before.same(t.after))
 		return early || changed || t.stopped == g.Node && t.Last.After(g.Time)
 	})
+}
+
+// followsManyChanges reports whether calls were folded after so many changes within one batch that the ports of one peer
+// can have filled its rows.
+func followsManyChanges(g gap, changes []recordedChange) bool {
+	const batch, rowsOfPeer = 5 * time.Minute, 128
+	ports := len(servicePorts) + 1 // and echoPort
+	during := period{g.Time.Add(-batch), g.Last}
+	recent := filter(changes, func(c recordedChange) bool { return c.Node == g.Node && during.overlaps(period{c.Time, c.Time}) })
+	return g.Reason == "folded" && len(recent)*ports >= rowsOfPeer
 }
 
 // changesAreRecorded requires a row for each change that a command has reported or a restore has made, from that time.

@@ -16,7 +16,7 @@ var gapReasons = map[string]string{
 	api.GapRestored:   "a backup was restored, so later rows may be missing",
 	api.GapKilled:     "the daemon ended before it stored the calls",
 	api.GapLost:       "records were lost",
-	api.GapFolded:     "too many ports or peers, so some are summed",
+	api.GapFolded:     "too many ports, peers or changes of rules, so some are summed",
 	api.GapDisk:       "the disk was full or failed",
 	api.GapDamaged:    "a file of the history is damaged or missing",
 	api.GapRemoved:    "the history was removed with the node",
