@@ -51,7 +51,7 @@ func (a *Alert) adviseQuarantine() {
 	a.Details.Commands = command.Collect(a.Details.Commands, cut)
 }
 
-// toCutOff introduces the advice to quarantine a client, which is the last one.
+// toCutOff introduces the advice to quarantine a client.
 const toCutOff = "to cut it off: "
 
 // WithdrawQuarantine removes the advice to quarantine from a delivered alert if hasEnded reports that nothing is left to cut off.
@@ -68,7 +68,7 @@ func (a *Alert) WithdrawQuarantine(hasEnded func(*Alert) bool) {
 	cut := d.Advice[i].Command
 	d.Advice = slices.Concat(d.Advice[:i], d.Advice[i+1:]) // copies of the alert share the arrays
 	d.Commands = slices.DeleteFunc(slices.Clone(d.Commands), func(c string) bool { return c == cut })
-	if rest, found := strings.CutSuffix(a.Advice, toCutOff+cut); found {
-		a.Advice = strings.TrimSuffix(rest, "; ")
+	if before, after, found := strings.Cut(a.Advice, toCutOff+cut); found {
+		a.Advice = strings.TrimPrefix(strings.TrimSuffix(before, "; ")+after, "; ")
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
+	"path"
 	"slices"
 	"time"
 )
@@ -67,6 +68,12 @@ func (a listedAlert) hasTimedID() bool { return a.Details.Cause+a.Details.Episod
 
 // ownID returns the ID that the alert has outside an incident.
 func (a listedAlert) ownID() string { return cmp.Or(a.Details.ClientID, a.ID) }
+
+// hasClientAmong reports whether one of some pods has taken part in an alert as its client.
+func (a listedAlert) hasClientAmong(pods []string) bool {
+	isAmong := func(workload string) bool { return slices.Contains(pods, path.Base(workload)) }
+	return isAmong(a.Client.Workload) || slices.ContainsFunc(a.Details.Workloads, isAmong)
+}
 
 // changesOfAlert returns the differences in values that may vary elsewhere: an ID that a script can store, and a count of 0.
 func changesOfAlert(path string, want, got listedAlert) (out []changedValue) {

@@ -2,6 +2,7 @@ package story
 
 import (
 	"encoding/json"
+	"fmt"
 	"slices"
 	"strings"
 )
@@ -431,11 +432,13 @@ var correctionsOfV09 = []*correction{
 	},
 	{
 		since: "v0.9.0", commands: "`alerts`, `protect`",
-		result: "They do not advise `quarantine` for an alert whose workloads have ended, because that command is refused.",
+		result: "They do not advise `quarantine` for an alert whose workloads have ended.",
 		explains: func(d difference) bool {
-			want, _ := d.want.(string)
-			lacksCommand := strings.HasSuffix(d.subject, ".details.commands[]") && d.got == nil
-			return d.in("alerts", "alerts show") && lacksCommand && strings.Contains(want, "bulkhead quarantine ")
+			want, _ := d.want.([]any)
+			lacksOnlyCommand := strings.HasSuffix(d.subject, ".details.commands") && d.got == nil && len(want) == 1
+			return d.in("alerts", "alerts show") && lacksOnlyCommand && slices.ContainsFunc(d.currentAlerts, func(a listedAlert) bool {
+				return strings.HasSuffix(fmt.Sprint(want[0]), "bulkhead quarantine "+a.ownID()) && !a.hasClientAmong(d.pods)
+			})
 		},
 	},
 	{

@@ -16,6 +16,7 @@ type outcome struct {
 	isIdle   bool          // the step has not found what it is about in the outputs
 
 	alerts []listedAlert // of the daemon, after a step with a command
+	pods   []string      // the names of those that run
 }
 
 // The subjects of the differences that are not about a JSON value.
@@ -41,6 +42,7 @@ type difference struct {
 	previous, current typedCommand
 
 	previousAlerts, currentAlerts []listedAlert // those of the outcomes
+	pods                          []string      // that run in this release
 	heirs                         []string      // the services that have got the address of a deleted node
 
 	subject   string // one of the constants, or the path of a JSON value, such as ".steps[].action"
@@ -166,7 +168,7 @@ func (d difference) continues(former difference) bool {
 
 // differencesOf compares the outcomes of one step.
 func differencesOf(number int, previous, current outcome, heirs []string) (out []difference) {
-	d := difference{number: number, step: previous.step, previousAlerts: previous.alerts, currentAlerts: current.alerts, heirs: heirs}
+	d := difference{number: number, step: previous.step, previousAlerts: previous.alerts, currentAlerts: current.alerts, pods: current.pods, heirs: heirs}
 	add := func(subject, about string, want, got any) {
 		d.subject, d.about, d.want, d.got = subject, about, want, got
 		out = append(out, d)

@@ -210,6 +210,22 @@ func TestOnlyAcknowledgedCallsAreOmitted(t *testing.T) {
 	})
 }
 
+func TestOnlyAnEndedClientExcusesTheAdviceToQuarantine(t *testing.T) {
+	advising := func(command string) []outcome {
+		return listing(withDetail(alertOf("abc123", "", "db-1", "db"), "commands", []string{command}))
+	}
+	silentBeside := func(pods ...string) []outcome {
+		play := listing(alertOf("abc123", "", "db-1", "db"))
+		play[0].pods = pods
+		return play
+	}
+	checkPairs(t, []playPair{
+		{"the clients have ended", advising("bulkhead quarantine abc123"), silentBeside("web-3"), true},
+		{"one still runs", advising("bulkhead quarantine abc123"), silentBeside("web-2"), false},
+		{"another command", advising("bulkhead allow abc123"), silentBeside("web-3"), false},
+	})
+}
+
 func TestAcknowledgingANewKindExcusesNothingElse(t *testing.T) {
 	const one, other = `{"id":"abc123","alerts":1}`, `{"id":"xyz789","alerts":1}`
 	previous := printing("alerts ack abc123", one)

@@ -82,6 +82,11 @@ func (p *player) outcomeOf(step string, turns, commands int) outcome {
 	if len(o.commands) > 0 {
 		o.alerts = p.terminal.listedAlerts()
 	}
+	for _, s := range p.running() {
+		for _, pod := range s.pods {
+			o.pods = append(o.pods, pod.name)
+		}
+	}
 	return o
 }
 

@@ -8,7 +8,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/alert"
 	"github.com/bulkhead-firewall/bulkhead/api"
-	"github.com/bulkhead-firewall/bulkhead/internal/text/advice"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 )
 
 // sweepSlack covers the last attempts of a sweep, which the copy of its alert on another node may lack.
@@ -27,14 +27,11 @@ func (f *Facts) sweepOf(e api.HeldEdge) string {
 	return ""
 }
 
-// CanCutOff reports whether the client of a sweep can be quarantined by the ID of its alert. A daemon withdraws that advice
-// when the workloads have ended; an earlier release states no purposes at all.
+// CanCutOff reports whether the client of a sweep can be quarantined by the ID of its alert. A daemon withdraws that command
+// when the workloads have ended.
 func (f *Facts) CanCutOff(sweep string) bool {
-	quarantines := func(x advice.Advice) bool { return x.Purpose == advice.Quarantine }
-	return slices.ContainsFunc(f.sweeps, func(a alert.Alert) bool {
-		list := a.Details.Advice
-		return cmp.Or(a.Details.ClientID, a.ID) == sweep && (len(list) == 0 || slices.ContainsFunc(list, quarantines))
-	})
+	cut := command.Quarantine(sweep).String()
+	return slices.ContainsFunc(f.sweeps, func(a alert.Alert) bool { return slices.Contains(a.Details.Commands, cut) })
 }
 
 // beganDuring reports whether a call was first made during the events of an alert. An acknowledgement ends those.

@@ -47,3 +47,15 @@ func TestAttackIncludesNoLaterCallAndNoOutage(t *testing.T) {
 		}
 	}
 }
+
+func TestSweepIsCutOffOnlyIfItsAlertSaysSo(t *testing.T) {
+	f := Facts{sweeps: []alert.Alert{
+		{ID: "runs", Details: &alert.Details{Commands: []string{"bulkhead quarantine runs"}}},
+		{ID: "ended", Details: &alert.Details{}},
+	}}
+	for id, want := range map[string]bool{"runs": true, "ended": false} {
+		if got := f.CanCutOff(id); got != want {
+			t.Errorf("%s: got %t, want %t", id, got, want)
+		}
+	}
+}

@@ -35,7 +35,8 @@ func (q *Service) CheckDenials(list []alert.Alert) []alert.Alert {
 		}
 		return len(trial.Patch.Obstacles) > 0
 	}
-	hasEnded := func(a *alert.Alert) bool { return len(runningClients(q.Index.View(), a)) == 0 }
+	view := q.Index.View()
+	hasEnded := func(a *alert.Alert) bool { return !view.Partial && len(runningClients(view, a)) == 0 }
 	for i := range list {
 		list[i].WithdrawDenials(isRefused)
 		list[i].WithdrawQuarantine(hasEnded)

@@ -13,6 +13,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/node"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/learn/observe"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/nodetest"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/program"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -67,23 +68,29 @@ var alertedServers = map[string]alert.Party{
 }
 
 func TestQuarantineIsAdvisedWhileTheClientRuns(t *testing.T) {
-	n := withAlerts(t, alertedServers["service"], 0, 1, 0)
-	now := n.Alerts.List.Now()
-	n.Alerts.List.Add(alert.Alert{Kind: alert.NewEdge, Severity: alert.High, Verdict: policy.Allow, Time: now, First: now, Last: now, Count: 1,
-		Client: alert.Party{Service: "team0/app0", Workload: "team0/pod0"}, Server: alertedServers["service"], Protocol: identity.TCP, Port: 443}, policy.Egress)
-	n.Alerts.List.Now = func() time.Time { return now.Add(time.Minute) }
-	n.Alerts.List.Due()
+	// The advice about a foreign program follows that to quarantine.
+	for name, process := range map[string]*flow.Process{"an unknown program": nil, "a foreign program": {Command: "nc", NotInImage: "new"}} {
+		n := withAlerts(t, alertedServers["service"], 0, 1, 0)
+		now := n.Alerts.List.Now()
+		n.Alerts.List.Add(alert.Alert{
+			Kind: alert.NewEdge, Severity: alert.High, Verdict: policy.Allow, Time: now, First: now, Last: now, Count: 1,
+			Client: alert.Party{Service: "team0/app0", Workload: "team0/pod0", Process: process}, Server: alertedServers["service"],
+			Protocol: identity.TCP, Port: 443, Details: &alert.Details{Changes: []string{program.Usual}},
+		}, policy.Egress)
+		n.Alerts.List.Now = func() time.Time { return now.Add(time.Minute) }
+		n.Alerts.List.Due()
 
-	mentions := func() int {
-		a := n.Query.CheckDenials(n.Alerts.List.List())[0]
-		return strings.Count(fmt.Sprint(a.Advice, a.Details.Advice, a.Details.Commands), "bulkhead quarantine")
-	}
-	if got := mentions(); got != 3 {
-		t.Errorf("got the command %d times, want it in the sentence and in both lists", got)
-	}
-	n.Index.Withdraw("pod0", identity.SourceCNI)
-	if got := mentions(); got != 0 {
-		t.Errorf("got the command %d times after the client has ended", got)
+		expect := func(when string, want int) {
+			a := n.Query.CheckDenials(n.Alerts.List.List())[0]
+			if got := strings.Count(fmt.Sprint(a.Advice, a.Details.Advice, a.Details.Commands), "bulkhead quarantine"); got != want {
+				t.Errorf("%s, %s: got the command %d times, want %d", name, when, got, want)
+			}
+		}
+		expect("while the client runs", 3) // in the sentence and in both lists
+		n.Index.Withdraw("pod0", identity.SourceCNI)
+		expect("after it has ended", 0)
+		n.Index.SetPartial(true)
+		expect("while not all workloads are known", 3)
 	}
 }
 
