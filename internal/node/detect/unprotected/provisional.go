@@ -1,9 +1,12 @@
 package unprotected
 
 import (
+	"fmt"
 	"maps"
 	"slices"
 	"time"
+
+	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
@@ -18,30 +21,41 @@ const replaceTime = 5 * time.Minute
 
 // provisional has the parts that a record has gained only because weaker workloads have ended.
 type provisional struct {
-	parts   parts
-	until   time.Time
-	earlier []*identity.Workload // include those that have ended
+	parts    parts
+	until    time.Time
+	expected sets.Set[shape] // of the workloads that may replace them
 }
 
-// isLikeAny reports whether a workload may be the replacement of one in a list. It must have the same protection, because
-// a policy may select one of the labels that a replacement changes.
-func isLikeAny(s *state.State, sub subject, x *identity.Workload, list []*identity.Workload) bool {
-	labels, protection := lastingLabels(x), partsOfOne(s, sub, x)
-	return slices.ContainsFunc(list, func(o *identity.Workload) bool {
-		return maps.Equal(labels, lastingLabels(o)) && protection == partsOfOne(s, sub, o)
-	})
+// A shape is what a workload has in common with its replacement.
+type shape struct {
+	labels     string
+	account    identity.Account
+	anyVersion bool
 }
 
-// lastingLabels returns the labels that a replacement keeps, even on another node or in the next version.
-func lastingLabels(x *identity.Workload) identity.Labels {
+// shapeOf returns the shape of a workload that is replaced in the same version, on any node.
+func shapeOf(x *identity.Workload) shape {
+	return shape{labels: labelsWithout(x, func(key, _ string) bool { return naming.PerWorkload[key] }), account: x.ServiceAccount}
+}
+
+// shapeInAnyVersion returns the shape that a workload keeps in a rollout.
+func shapeInAnyVersion(x *identity.Workload) shape {
+	return shape{labels: labelsWithout(x, naming.IsVolatile), anyVersion: true}
+}
+
+// labelsWithout returns the labels of a workload as a key, without those of its node and some others.
+func labelsWithout(x *identity.Workload, omits func(key, value string) bool) string {
 	labels := maps.Clone(x.Labels)
-	maps.DeleteFunc(labels, func(key, value string) bool { return naming.IsVolatile(key, value) || naming.IsPlacement(key) })
-	return labels
+	maps.DeleteFunc(labels, func(key, value string) bool { return naming.IsPlacement(key) || omits(key, value) })
+	return fmt.Sprintf("%q", map[string]string(labels))
 }
 
-// partsOfOne returns the protection that a service would have if only one workload ran.
-func partsOfOne(s *state.State, sub subject, x *identity.Workload) parts {
-	return protectionOf(s, sub, []*identity.Workload{x}).active()
+func shapesOf(workloads []*identity.Workload, of func(*identity.Workload) shape) sets.Set[shape] {
+	shapes := sets.New[shape]()
+	for _, x := range workloads {
+		shapes.Insert(of(x))
+	}
+	return shapes
 }
 
 // rememberRunning notes the workloads of a check. A known service that does not run keeps its last ones.
@@ -55,15 +69,23 @@ func (w *Watcher) rememberRunning(running members) {
 
 // noteProvisional remembers the gains of a service that its previous workloads would still lack.
 func (w *Watcher) noteProvisional(s *state.State, sub subject, workloads []*identity.Workload, gained parts, now time.Time) {
-	earlier := w.ran[sub]
-	isNew := func(x *identity.Workload) bool { return !isLikeAny(s, sub, x, earlier) }
-	if gained == 0 || slices.ContainsFunc(workloads, isNew) {
+	if gained == 0 {
 		return
 	}
-	if gained &^= protectionOf(s, sub, earlier).active(); gained != 0 {
-		p := w.provisional[sub]
-		w.provisional[sub] = provisional{p.parts | gained, now.Add(replaceTime), slices.Concat(p.earlier, earlier)}
+	earlier := w.ran[sub]
+	gained &^= protectionOf(s, sub, earlier).active()
+	if gained == 0 {
+		return
 	}
+	expected := shapesOf(earlier, shapeOf)
+	if !expected.IsSuperset(shapesOf(workloads, shapeOf)) { // a new workload has brought the gain
+		return
+	}
+
+	// Another version counts as a replacement only if it cannot be the next version of a workload that has the gain.
+	ended := shapesOf(earlier, shapeInAnyVersion).Difference(shapesOf(workloads, shapeInAnyVersion))
+	p := w.provisional[sub]
+	w.provisional[sub] = provisional{p.parts | gained, now.Add(replaceTime), expected.Union(ended).Union(p.expected)}
 }
 
 // withdrawProvisional lowers the records whose provisional parts have ended only because the earlier workloads are back.
@@ -72,7 +94,8 @@ func (w *Watcher) withdrawProvisional(s *state.State, running members) {
 	for sub, p := range w.provisional {
 		hasCause := w.lapses[sub] != nil && len(w.lapses[sub].causes) > 0
 		isNewAndWeaker := func(x *identity.Workload) bool {
-			return p.parts&^partsOfOne(s, sub, x) != 0 && !isLikeAny(s, sub, x, p.earlier)
+			isWeaker := p.parts&^protectionOf(s, sub, []*identity.Workload{x}).active() != 0
+			return isWeaker && !p.expected.HasAny(shapeOf(x), shapeInAnyVersion(x))
 		}
 		if hasCause || len(running[sub]) == 0 || slices.ContainsFunc(running[sub], isNewAndWeaker) {
 			continue

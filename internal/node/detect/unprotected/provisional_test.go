@@ -79,21 +79,25 @@ func TestNextRolloutLosesWhatOneHasGained(t *testing.T) {
 			return func(w *identity.Workload) { w.ServiceAccount = identity.AccountNamed(value) }
 		},
 	} {
-		t.Run(key, func(t *testing.T) {
-			r := newRig(t, inKubernetes)
-			r.runWeb("first", "stable", identity.ByOwner, with("v1"))
-			r.object("shop/web", "podSelector: {matchLabels: {"+key+": v2}}, policyTypes: [Ingress]")
-			r.label("shop", enforce)
-			r.expect()
+		for _, overlap := range []time.Duration{0, 20 * time.Second} {
+			t.Run(key+" "+overlap.String(), func(t *testing.T) {
+				r := newRig(t, inKubernetes)
+				r.runWeb("v1", "stable", identity.ByOwner, with("v1"))
+				r.object("shop/web", "podSelector: {matchLabels: {"+key+": v2}}, policyTypes: [Ingress]")
+				r.label("shop", enforce)
+				r.expect()
 
-			r.end("first")
-			r.runWeb("second", "stable", identity.ByOwner, with("v2"))
-			r.expect()
-
-			r.end("second")
-			r.runWeb("third", "stable", identity.ByOwner, with("v3"))
-			r.expect("shop/web lost")
-		})
+				rollOut := func(from, to string) {
+					r.runWeb(to, "stable", identity.ByOwner, with(to))
+					r.pass(overlap)
+					r.end(from)
+				}
+				rollOut("v1", "v2")
+				r.expect()
+				rollOut("v2", "v3")
+				r.expect("shop/web lost")
+			})
+		}
 	}
 }
 
