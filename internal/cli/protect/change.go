@@ -1,6 +1,8 @@
 package protect
 
 import (
+	"cmp"
+	"maps"
 	"slices"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
@@ -141,8 +143,8 @@ func (r *run) effectOf(b rollout.Batch) (lines []EffectLine) {
 	return lines
 }
 
-// withAnswersOf returns the effect of a step with the answers that the other ends give after its whole batch. It omits a gain
-// that the batch lists with other ports, because that row's answer may be about those.
+// withAnswersOf returns the effect of a step with the answers that the other ends give after its whole batch. If the batch lists
+// a gain together with other ports, a denial may be about those, so the step only says that there may be one.
 func withAnswersOf(batch *api.Effect, step api.Effect) *api.Effect {
 	type ends struct{ service, direction, peer string }
 	answers := map[ends]map[string]string{} // by ports
@@ -162,8 +164,10 @@ func withAnswersOf(batch *api.Effect, step api.Effect) *api.Effect {
 		byPorts := answers[ends{c.Service, c.Direction, c.Peer}]
 		if answer, hasSamePorts := byPorts[c.Gains]; hasSamePorts {
 			step.Changes[i].DeniedByPeer = answer
-		} else if byPorts != nil {
-			step.Changes[i].Gains = ""
+		} else if cmp.Or(slices.Collect(maps.Values(byPorts))...) != "" {
+			step.Changes[i].DeniedByPeer = "the policies at the other end may still deny some of them"
+		} else if byPorts != nil && !batch.Truncated {
+			step.Changes[i].DeniedByPeer = ""
 		}
 	}
 	return &step

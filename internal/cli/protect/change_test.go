@@ -36,7 +36,7 @@ func TestCaveatStaysWithItsPorts(t *testing.T) {
 	}
 }
 
-func TestMergedGainIsListedOnce(t *testing.T) {
+func TestMergedGainBlamesNoSinglePort(t *testing.T) {
 	gain := func(ports, caveat string) api.Effect {
 		return api.Effect{Changes: []api.PermissionChange{{Service: "shop/web", Direction: "egress", Peer: "shop/db", Gains: ports, DeniedByPeer: caveat}}}
 	}
@@ -44,7 +44,9 @@ func TestMergedGainIsListedOnce(t *testing.T) {
 	b := rollout.Batch{Preview: api.Preview{Effect: &together}, Steps: []*rollout.Step{
 		{Action: rollout.Update, Effect: gain("TCP/80", "")}, {Action: rollout.Update, Effect: gain("TCP/81", "db denies")},
 	}}
-	if got := (&run{env: &cli.Env{}}).effectOf(b); len(got) != 1 || got[0].Caveat != "db denies some" {
-		t.Errorf("got %+v, want only the gain of the batch", got)
+	const unsure = "the policies at the other end may still deny some of them"
+	got := (&run{env: &cli.Env{}}).effectOf(b)
+	if len(got) != 3 || got[0].Caveat != unsure || got[1].Caveat != unsure || got[2].Caveat != "db denies some" {
+		t.Errorf("got %+v, want a denial only for the ports together", got)
 	}
 }
