@@ -256,9 +256,9 @@ func (k *checker) hasCause(g gap) bool {
 func followsManyChanges(g gap, changes []recordedChange) bool {
 	const batch, rowsOfPeer = 5 * time.Minute, 128
 	ports := len(servicePorts) + 1 // and echoPort
-	during := period{g.Time.Add(-batch), g.Last}
+	during := period{g.Time.Add(-batch), g.Time.Add(longWait)}
 	recent := filter(changes, func(c recordedChange) bool { return c.Node == g.Node && during.overlaps(period{c.Time, c.Time}) })
-	return g.Reason == "folded" && len(recent)*ports >= rowsOfPeer
+	return g.Reason == "folded" && g.Last.Sub(g.Time) <= batch && len(recent)*ports >= rowsOfPeer
 }
 
 // changesAreRecorded requires a row for each change that a command has reported or a restore has made, from that time.
