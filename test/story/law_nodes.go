@@ -51,10 +51,9 @@ func (p *player) expectUnprotectedAlert() {
 // that run before.
 func (p *player) acrossReplacement(verb, node string, happen func(t *turn)) {
 	if p.keepsCalling {
-		p.repeatCalls() // what those calls teach, and their alerts, are no effect of the replacement
-		time.Sleep(nodeAlertDelay)
+		p.repeatCalls() // what those calls teach is no effect of the replacement
 	}
-	time.Sleep(time.Until(p.alertsDue)) // nor is an alert about an earlier step
+	time.Sleep(max(nodeAlertDelay, time.Until(p.alertsDue))) // nor is an alert about an earlier call or step
 	addsSecond := len(p.hosts) == 1
 	before := p.decisions(addsSecond)
 	p.lastTurn = time.Now() // the numbers that it has listed are replicated like an observation
