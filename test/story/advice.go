@@ -31,7 +31,10 @@ func (a advice) String() string {
 }
 
 // purposes are the values of [advice.Purpose].
-var purposes = []string{"inspect", "record", "allow", "deny", "undo", "protect", "enforce", "open", "quarantine", "release", "apply", "restart", "repair", "readmit"}
+var purposes = []string{
+	"inspect", "record", "allow", "deny", "undo",
+	"protect", "restrict", "enforce", "open", "quarantine", "release", "apply", "restart", "repair", "readmit",
+}
 
 // adviceIn returns the advice in a JSON value. The field of that name in an alert is a sentence, which has none.
 func adviceIn(v any) (out []advice) {

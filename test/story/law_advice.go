@@ -83,6 +83,9 @@ func (k *checker) adviceIsTrue(t *turn, a advice) {
 	case "protect":
 		f.keepsLearnedCalls()
 		f.keepsModes(f.isSubject)
+	case "restrict":
+		f.staysWithSubjects()
+		f.opensOnlyLearned()
 	case "enforce":
 		f.switches(no)
 		f.setsMode(func(mode string) bool { return mode == "enforce" })
@@ -223,12 +226,27 @@ func (f following) keepsLearnedCalls() {
 
 // switches requires that only the calls of the stated services change, and only in one direction.
 func (f following) switches(passes answer) {
+	f.staysWithSubjects()
+	f.changesOnlyTo(passes)
+}
+
+// staysWithSubjects requires that only the calls and the modes of the stated services change.
+func (f following) staysWithSubjects() {
 	resolver := find(f.services, func(s *service) bool { return s.resolves })
 	f.changesOnly(func(x call) bool {
 		return f.isSubject(x.client) || f.isSubject(x.server) || isName(x.server) && resolver != nil && f.isSubject(resolver.id)
 	})
-	f.changesOnlyTo(passes)
 	f.keepsModes(f.isSubject)
+}
+
+// opensOnlyLearned requires that no call begins to pass, except an observed one and the lookup that it needs.
+func (f following) opensOnlyLearned() {
+	for _, x := range f.t.before.changed(f.t.after) {
+		before, after := f.t.before.verdicts[x], f.t.after.verdicts[x]
+		opens := before.passes == no && after.passes == yes
+		isLearned := slices.ContainsFunc(sortedCalls(f.a.learned), func(y call) bool { return y == x || y.byName() && y.lookup() == x })
+		f.want("opens", !opens || isLearned, "%v changed from %v to %v", x, before, after)
+	}
 }
 
 // setsMode requires that the stated services have a mode that fits, if the command sets one. The end of the emergency

@@ -66,6 +66,7 @@ func TestAdviceIsJudgedByItsEffect(t *testing.T) {
 	allowLookup := advice{Purpose: "allow", Calls: advised(webToName.lookup())}
 	deny := advice{Purpose: "deny", Calls: advised(apiToDB)}
 	protect := advice{Purpose: "protect", Services: db}
+	restrict := advice{Purpose: "restrict", Services: db}
 	enforce := advice{Purpose: "enforce", Command: "bulkhead mode shop/db enforce", Services: db}
 	open := advice{Purpose: "open", Command: "bulkhead mode shop/db alert", Services: db}
 	quarantine := advice{Purpose: "quarantine", Services: db}
@@ -104,6 +105,11 @@ func TestAdviceIsJudgedByItsEffect(t *testing.T) {
 		{"only a stranger is blocked", protect, dbInAlert, same, ""},
 		{"a learned call is blocked", protect, dbInAlert, with(verdicts{apiToDB: blocking}), "protect-blocks-service"},
 		{"another service is enforced", protect, apiInAlert, same, "protect-changes-mode"},
+
+		{"a learned call is blocked", restrict, same, with(verdicts{apiToDB: blocking}), ""},
+		{"a learned call returns", restrict, with(verdicts{apiToDB: blocking}), same, ""},
+		{"a new call opens", restrict, same, with(verdicts{webToDB: passing}), "restrict-opens"},
+		{"another service is enforced", restrict, apiInAlert, same, "restrict-changes-mode"},
 
 		{"its service blocks", enforce, dbInAlert, same, ""},
 		{"its mode stays", enforce, dbInAlert, dbInAlert, "enforce-misses-mode"},

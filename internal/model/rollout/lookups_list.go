@@ -100,7 +100,7 @@ func (f *Facts) listQuestion(service string, patterns []string) api.Question {
 
 func (r *Run) listCommand(service, choice string) Suggestion {
 	c := command.ListLookups(service, choice).Option("--accept", strings.Join(r.Opts.Accept, ",")).Out(r.Opts.Out)
-	return r.Facts.Suggest(advice.Enforce, c, service).unlisted()
+	return r.Facts.Suggest(advice.Restrict, c, service).unlisted()
 }
 
 // unmatched returns the names that a pattern does not include.

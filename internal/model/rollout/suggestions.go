@@ -111,7 +111,7 @@ func (r *Run) Again(c command.Command) Suggestion {
 	if slices.Contains(r.Opts.Requested, Routes) || slices.Contains(r.Opts.Requested, Prune) {
 		purpose = advice.Apply
 	} else if blocks {
-		purpose = advice.Enforce
+		purpose = advice.Restrict
 	}
 	return r.Facts.Suggest(purpose, c, r.covered()...)
 }
@@ -136,7 +136,7 @@ func (r *Run) Accepting(risk string, services ...string) Suggestion {
 	}
 	s := r.Again(r.Command().Option("--accept", value))
 	if risk == RiskBreaks {
-		s.Purpose = advice.Enforce
+		s.Purpose = advice.Restrict
 	}
 	return s
 }
@@ -145,7 +145,7 @@ func (r *Run) Accepting(risk string, services ...string) Suggestion {
 func (r *Run) Answering(q api.Question, c api.Choice) Suggestion {
 	s := r.Again(r.Command().Option("--answer", q.ID+"="+c.Name))
 	if c.Denies {
-		s.Purpose = advice.Enforce
+		s.Purpose = advice.Restrict
 	}
 	return s
 }

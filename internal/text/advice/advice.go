@@ -62,6 +62,7 @@ const (
 	Undo    Purpose = "undo"    // restores the verdicts that Change replaced
 
 	Protect    Purpose = "protect"    // takes the next step toward enforcing Services, and blocks no learned call
+	Restrict   Purpose = "restrict"   // is like Protect, but blocks what an answer or an accepted risk gives up
 	Enforce    Purpose = "enforce"    // makes Services block the calls that policy denies, and opens nothing
 	Open       Purpose = "open"       // makes Services stop blocking, and blocks nothing
 	Quarantine Purpose = "quarantine" // blocks the calls of Services, and opens nothing
