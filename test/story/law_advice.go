@@ -239,12 +239,15 @@ func (f following) staysWithSubjects() {
 	f.keepsModes(f.isSubject)
 }
 
-// opensOnlyLearned requires that no call begins to pass, except an observed one and the lookup that it needs.
+// opensOnlyLearned requires that no call begins to pass, except one that has passed before and that nobody refused,
+// and the lookup that it needs.
 func (f following) opensOnlyLearned() {
 	for _, x := range f.t.before.changed(f.t.after) {
 		before, after := f.t.before.verdicts[x], f.t.after.verdicts[x]
 		opens := before.passes == no && after.passes == yes
-		isLearned := slices.ContainsFunc(sortedCalls(f.a.learned), func(y call) bool { return y == x || y.byName() && y.lookup() == x })
+		isLearned := slices.ContainsFunc(sortedCalls(f.everPassed), func(y call) bool {
+			return !f.refused[y] && (y == x || y.byName() && y.lookup() == x)
+		})
 		f.want("opens", !opens || isLearned, "%v changed from %v to %v", x, before, after)
 	}
 }

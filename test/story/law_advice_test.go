@@ -134,6 +134,7 @@ func TestAdviceIsJudgedByItsEffect(t *testing.T) {
 			p, a := newShopPlayer("cni"), c.advice
 			shown := effect{Changes: []permissionChange{{Service: "shop/db", Direction: "ingress", Peer: "shop/web", Gains: "TCP/5432"}}}
 			a.source, a.learned = &command{output: output{Effect: &shown}}, map[call]bool{webToAPI: true, apiToDB: true}
+			p.everPassed = a.learned
 			followed := &turn{before: c.before, after: c.after, command: parseCommand(argumentsOf(a.Command))}
 
 			if got := brokenCheck(p, func(k *checker) { k.adviceIsTrue(followed, a) }); got != c.want {
