@@ -36,6 +36,8 @@ func newFilterLab(t *testing.T) *filterLab {
 	l := &filterLab{t: t, node: newTestNode(t)}
 	l.client, l.server = l.node.workload(t), l.node.workload(t)
 	kerneltest.In(t, l.node.path, "sysctl", "-qw", "net.ipv4.ip_forward=1", "net.ipv6.conf.all.forwarding=1")
+	// The kernel limits the ICMP errors to each address, which would turn some rejections into timeouts.
+	kerneltest.In(t, l.node.path, "sysctl", "-qw", "net.ipv4.icmp_ratelimit=0", "net.ipv6.icmp.ratelimit=0")
 	kerneltest.In(t, l.client.path, "ip", "-6", "route", "add", "default", "via", "fd77::1")
 	l.server.serve(t, 80, 53)
 	l.vip = l.node.serviceFor(t, l.server, "ct status dnat masquerade")
