@@ -45,7 +45,7 @@ func TestClusterUndo(t *testing.T) {
 
 	newest, err := b.client.History(t.Context(), 1)
 	b.n.must(err)
-	b.refuses(api.ApplyRequest{Do: api.DoUndo}, api.Conflict, a.n.name, fmt.Sprint("bulkhead undo ", newest[0].Number))
+	b.refuses(api.ApplyRequest{Do: api.DoUndo}, api.Conflict, a.n.name, fmt.Sprint("with the number ", newest[0].Number))
 	b.do(api.ApplyRequest{Do: api.DoUndo, Change: newest[0].Number, Wait: "2m"})
 	wantDenied()
 	awaitReview(1, 0)
