@@ -138,7 +138,7 @@ func renumber(changes []api.ObjectChange, edits [][]uint64, listed map[uint64]li
 		// already have an edit of the same object, so they begin one with a free number.
 		rest := slices.Max(append(numbers, 0))
 		if rest <= latest {
-			rest = freeNumber(c, listed, latest)
+			rest = freeNumber(c, numbers, listed, latest)
 		}
 		for j, number := range numbers {
 			if number <= since || number < latest {
@@ -160,12 +160,26 @@ func renumber(changes []api.ObjectChange, edits [][]uint64, listed map[uint64]li
 
 // freeNumber returns a number above latest that is not listed. A late change prefers a lower one than its own, because other
 // nodes have listed its edits one by one, and the following numbers may be those of later changes.
-func freeNumber(c api.ObjectChange, listed map[uint64]listedChange, latest uint64) uint64 {
+//
+// An edit that was listed with too low a number keeps the one that has replaced it, or each listing would give it the next.
+func freeNumber(c api.ObjectChange, numbers []uint64, listed map[uint64]listedChange, latest uint64) uint64 {
+	var displaced []editID
+	for i, id := range editIDs(c) {
+		if numbers[i] != 0 {
+			displaced = append(displaced, id)
+		}
+	}
+	isTaken := func(n uint64) bool {
+		hasEdit := func(id editID) bool { return slices.Contains(listed[n].Edits, id) }
+		isOwn := c.Time.Sub(listed[n].Time).Abs() < sameEdit && slices.ContainsFunc(displaced, hasEdit)
+		return len(listed[n].Edits) > 0 && !isOwn
+	}
+
 	n := max(c.Number, latest+1)
 	for c.Late && n > latest+1 && len(listed[n].Edits) > 0 {
 		n--
 	}
-	for len(listed[n].Edits) > 0 {
+	for isTaken(n) {
 		n++
 	}
 	return n

@@ -2,6 +2,7 @@ package kubesync
 
 import (
 	"fmt"
+	"math/rand/v2"
 	"slices"
 	"strconv"
 	"strings"
@@ -11,6 +12,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/env/envtest"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/ledger"
+	"github.com/bulkhead-firewall/bulkhead/internal/testkit/testseed"
 )
 
 // parseChanges reads changes, oldest first, such as "100:web,db 101:cache". A name with "=" is a mode, and the
@@ -57,6 +59,7 @@ func TestListedNumbersHoldOnAllNodes(t *testing.T) {
 		{"a later change has a listed number", "100:web 101:db", "100:web,db 101:dns 102:web", "100:web 101:db 102:dns 103:web"},
 		{"an object is edited again", "100:web,db", "100:web 101:db,web", "100:web,db 101:web"},
 		{"the first has started after an equal edit", "111:web", "100:web 110:web", "100:web 111:web"},
+		{"the second has seen another order", "100:web 101:db", "100:db 101:web", "101:db 102:web"},
 		{"an equal edit much later", "100:web", "300:web", "300:web"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -73,6 +76,33 @@ func TestListedNumbersHoldOnAllNodes(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+func TestRepeatedListingsSettle(t *testing.T) {
+	random := rand.New(rand.NewPCG(testseed.Get(t), 0))
+	history := func() string { // the same edits in any order and grouping
+		text, number := "", 100
+		for i, edit := range random.Perm(5) {
+			if i > 0 && random.IntN(3) == 0 {
+				text += fmt.Sprint(",p", edit)
+			} else {
+				number += 1 + random.IntN(2)
+				text += fmt.Sprint(" ", number, ":p", edit)
+			}
+		}
+		return text
+	}
+
+	for range 50 {
+		table, first, second := newListedTable(t), history(), history()
+		list := func(own string) string {
+			return formatChanges(agreeOnNumbers(table, api.ObjectHistory{Since: 95, Changes: parseChanges(own)}).Changes)
+		}
+		list(first)
+		if got, again := list(second), list(second); got != again {
+			t.Errorf("after %q, the node with %q lists %q, and then %q", first, second, got, again)
+		}
 	}
 }
 
