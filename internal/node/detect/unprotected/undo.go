@@ -209,7 +209,7 @@ func (l loss) split(c edits) (part edits, namespaces []string, others map[string
 		switch {
 		case isPart || isIdle && hasFinding && slices.ContainsFunc(l.state.View.In(e.Namespace), isExposed):
 			part.policies, own[e.Namespace] = append(part.policies, e), true
-		case isIdle:
+		case isIdle || l.widensOnlyUnenforced(before, current):
 			// Its service does not run or is not enforced. It has no finding, and restoring its policy blocks no call.
 		default:
 			others[e.Namespace] = true
@@ -227,4 +227,24 @@ func (l loss) split(c edits) (part edits, namespaces []string, others map[string
 		}
 	}
 	return part, slices.Sorted(maps.Keys(own)), others
+}
+
+// widensOnlyUnenforced reports whether an edit has added a wide rule to a policy that applies to no enforced workload.
+// current is nil after a deletion.
+func (l loss) widensOnlyUnenforced(before *policy.Set, current *policy.Policy) (widens bool) {
+	if current == nil {
+		return false
+	}
+	after, err := policy.NewSet(*current)
+	if err != nil {
+		return false
+	}
+	for _, x := range l.state.View.In(current.Key().Namespace) {
+		applies := len(before.Applying(x))+len(after.Applying(x)) > 0
+		if applies && l.state.Enforces(x) {
+			return false
+		}
+		widens = widens || openedBy(after, x)&^openedBy(before, x) != 0
+	}
+	return widens
 }

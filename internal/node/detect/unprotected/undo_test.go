@@ -384,3 +384,23 @@ func TestEachCommandHasTimeForItsEntry(t *testing.T) {
 		}
 	}
 }
+
+func TestUndoOfWideRulesIncludesUnenforcedServices(t *testing.T) {
+	const wide = ", ingress: [{from: [{namespaceSelector: {}}]}]"
+	closed := func(app string) string {
+		return "podSelector: {matchLabels: {app: " + app + "}}, policyTypes: [Ingress]"
+	}
+	for editOfWeb, want := range map[string]string{wide: "bulkhead undo", ", ingress: [{ports: [{port: 80}]}]": "bulkhead protect"} {
+		r := newRig(t, inKubernetes)
+		r.run("shop/db")
+		r.run("shop/web")
+		r.object("shop/db", closed("db"))
+		r.object("shop/web", closed("web"))
+		r.label("shop", map[string]string{"": "enforce", "web": "alert"})
+		r.expect()
+
+		r.object("shop/db", closed("db")+wide)
+		r.object("shop/web", closed("web")+editOfWeb)
+		r.expect("high: shop/db lost", want)
+	}
+}
