@@ -138,7 +138,7 @@ func renumber(changes []api.ObjectChange, edits [][]uint64, listed map[uint64]li
 		// already have an edit of the same object, so they begin one with a free number.
 		rest := slices.Max(append(numbers, 0))
 		if rest <= latest {
-			rest = freeNumber(c, numbers, listed, latest)
+			rest = freeNumber(c, numbers, edits[:i], listed, latest)
 		}
 		for j, number := range numbers {
 			if number <= since || number < latest {
@@ -162,7 +162,8 @@ func renumber(changes []api.ObjectChange, edits [][]uint64, listed map[uint64]li
 // nodes have listed its edits one by one, and the following numbers may be those of later changes.
 //
 // An edit that was listed with too low a number keeps the one that has replaced it, or each listing would give it the next.
-func freeNumber(c api.ObjectChange, numbers []uint64, listed map[uint64]listedChange, latest uint64) uint64 {
+// numbers has the listed numbers of the edits, and later has those of the following changes.
+func freeNumber(c api.ObjectChange, numbers []uint64, later [][]uint64, listed map[uint64]listedChange, latest uint64) uint64 {
 	var displaced []editID
 	for i, id := range editIDs(c) {
 		if numbers[i] != 0 {
@@ -172,7 +173,10 @@ func freeNumber(c api.ObjectChange, numbers []uint64, listed map[uint64]listedCh
 	isTaken := func(n uint64) bool {
 		hasEdit := func(id editID) bool { return slices.Contains(listed[n].Edits, id) }
 		isOwn := c.Time.Sub(listed[n].Time).Abs() < sameEdit && slices.ContainsFunc(displaced, hasEdit)
-		return len(listed[n].Edits) > 0 && !isOwn
+		if isOwn { // unless it is that of an equal edit
+			return slices.ContainsFunc(later, func(numbers []uint64) bool { return slices.Contains(numbers, n) })
+		}
+		return len(listed[n].Edits) > 0
 	}
 
 	n := max(c.Number, latest+1)

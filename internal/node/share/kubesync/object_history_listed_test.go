@@ -60,6 +60,7 @@ func TestListedNumbersHoldOnAllNodes(t *testing.T) {
 		{"an object is edited again", "100:web,db", "100:web 101:db,web", "100:web,db 101:web"},
 		{"the first has started after an equal edit", "111:web", "100:web 110:web", "100:web 111:web"},
 		{"the second has seen another order", "100:web 101:db", "100:db 101:web", "101:db 102:web"},
+		{"another order before an equal edit", "100:web 101:db 102:web", "100:db 101:web 102:web", "101:db 103:web 104:web"},
 		{"an equal edit much later", "100:web", "300:web", "300:web"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
