@@ -77,15 +77,18 @@ func (w *Watcher) noteProvisional(s *state.State, sub subject, workloads []*iden
 	if gained == 0 {
 		return
 	}
-	expected := shapesOf(earlier, shapeOf)
-	if !expected.IsSuperset(shapesOf(workloads, shapeOf)) { // a new workload has brought the gain
+	lacksGain := func(x *identity.Workload) bool {
+		return gained&^protectionOf(s, sub, []*identity.Workload{x}).active() != 0
+	}
+	stronger, current := slices.DeleteFunc(slices.Clone(earlier), lacksGain), shapesOf(workloads, shapeInAnyVersion)
+	if !shapesOf(stronger, shapeInAnyVersion).IsSuperset(current) { // a new workload has brought the gain
 		return
 	}
 
 	// Another version counts as a replacement only if it cannot be the next version of a workload that has the gain.
-	ended := shapesOf(earlier, shapeInAnyVersion).Difference(shapesOf(workloads, shapeInAnyVersion))
+	ended := shapesOf(earlier, shapeInAnyVersion).Difference(current)
 	p := w.provisional[sub]
-	w.provisional[sub] = provisional{p.parts | gained, now.Add(replaceTime), expected.Union(ended).Union(p.expected)}
+	w.provisional[sub] = provisional{p.parts | gained, now.Add(replaceTime), shapesOf(earlier, shapeOf).Union(ended).Union(p.expected)}
 }
 
 // withdrawProvisional lowers the records whose provisional parts have ended only because the earlier workloads are back.

@@ -51,6 +51,13 @@ func TestStricterCanaryRunsAlone(t *testing.T) {
 			r.pass(10 * time.Second)
 			stableReturns(r)
 		}},
+		"both roll out": {then: func(r *rig) {
+			r.end("canary")
+			r.pass(10 * time.Second)
+			r.runWeb("first", "canary", identity.ByOwner, labeled("version", "v2"))
+			r.pass(10 * time.Second)
+			r.runWeb("next", "stable", identity.ByOwner, labeled("version", "v2"))
+		}},
 		"the canary had taken over":   {alone: time.Hour, then: stableReturns, want: []string{lost}},
 		"its policy is deleted early": {alone: time.Minute, then: func(r *rig) { r.object("shop/canary", "") }, want: []string{lost}},
 	} {

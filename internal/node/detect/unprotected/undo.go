@@ -209,8 +209,10 @@ func (l loss) split(c edits) (part edits, namespaces []string, others map[string
 		switch {
 		case isPart || isIdle && hasFinding && slices.ContainsFunc(l.state.View.In(e.Namespace), isExposed):
 			part.policies, own[e.Namespace] = append(part.policies, e), true
-		case isIdle || l.widensOnlyUnenforced(before, current):
+		case isIdle:
 			// Its service does not run or is not enforced. It has no finding, and restoring its policy blocks no call.
+		case hasFinding && e.Before != "" && l.keepsModes(e.Namespace) && l.widensOnlyUnenforced(before, current):
+			// The same loss has hit a service that is not enforced, and that the advice does not enforce either.
 		default:
 			others[e.Namespace] = true
 		}
@@ -227,6 +229,11 @@ func (l loss) split(c edits) (part edits, namespaces []string, others map[string
 		}
 	}
 	return part, slices.Sorted(maps.Keys(own)), others
+}
+
+// keepsModes reports whether the loss has lowered no mode in a namespace.
+func (l loss) keepsModes(namespace string) bool {
+	return !slices.ContainsFunc(l.findings, func(f finding) bool { return f.Namespace == namespace && f.now.mode != policy.Enforce })
 }
 
 // widensOnlyUnenforced reports whether an edit has added a wide rule to a policy that applies to no enforced workload.

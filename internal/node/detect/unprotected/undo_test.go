@@ -404,3 +404,28 @@ func TestUndoOfWideRulesIncludesUnenforcedServices(t *testing.T) {
 		r.expect("high: shop/db lost", want)
 	}
 }
+
+func TestUndoSparesOtherWideRules(t *testing.T) {
+	const wide = "podSelector: {matchLabels: {app: web}}, policyTypes: [Ingress], ingress: [{from: [{namespaceSelector: {}}]}]"
+	for want, happen := range map[string]func(*rig){
+		"restore it: bulkhead undo 2 -n shop;": func(r *rig) { // of another team
+			r.object("shop/closed", "")
+			r.object("try/web", wide)
+		},
+		"restore it: bulkhead mode shop/db enforce;": func(r *rig) { // of a new service, which the undo would enforce without it
+			r.label("shop", nil)
+			r.object("shop/web", wide)
+			r.run("shop/db shop/web try/web")
+		},
+	} {
+		r := newRig(t, inKubernetes)
+		r.run("shop/db try/web")
+		r.object("shop/closed", "podSelector: {}, policyTypes: [Ingress]")
+		r.object("try/web", "podSelector: {matchLabels: {app: web}}, policyTypes: [Ingress]")
+		r.label("shop", enforce)
+		r.expect()
+
+		happen(r)
+		r.expect(want)
+	}
+}
