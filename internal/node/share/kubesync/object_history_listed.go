@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/policyhistory"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/ledger"
 	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
 )
@@ -38,20 +39,32 @@ var listedRules = ledger.Rules[listedChange]{
 // editID is equal for equal edits.
 type editID uint64
 
+func idOf(fields ...any) editID {
+	h := fnv.New64a()
+	fmt.Fprintln(h, fields...)
+	return editID(h.Sum64())
+}
+
 // editIDs identifies the edits of a change: its policies, and then its modes.
 func editIDs(c api.ObjectChange) (ids []editID) {
-	add := func(fields ...any) {
-		h := fnv.New64a()
-		fmt.Fprintln(h, fields...)
-		ids = append(ids, editID(h.Sum64()))
-	}
 	for _, e := range c.Policies {
-		add(e.Kind, e.Namespace, e.Name, e.Removed, e.Before)
+		ids = append(ids, idOf(e.Kind, e.Namespace, e.Name, e.Removed, e.Before))
 	}
 	for _, e := range c.Modes {
-		add(e.Namespace, e.Service, e.Mode, e.Before)
+		ids = append(ids, idOf(e.Namespace, e.Service, e.Mode, e.Before))
 	}
 	return ids
+}
+
+// objectsOf names what each edit of a change has edited, in the order of editIDs.
+func objectsOf(c api.ObjectChange) (names []api.PolicyName) {
+	for _, e := range c.Policies {
+		names = append(names, e.PolicyName)
+	}
+	for _, e := range c.Modes {
+		names = append(names, policyhistory.NameOfMode(e))
+	}
+	return names
 }
 
 // AgreeOnNumbers returns an object history with the numbers that any node has listed, and publishes those that are new.
@@ -73,16 +86,17 @@ func agreeOnNumbers(table *ledger.Table[listedChange], h api.ObjectHistory) api.
 	}
 
 	numbers, current := listedNumbers(h, listed), len(h.Changes)
-	if h.Earlier = renumber(h.Earlier, numbers[current:], listed, 0); len(h.Earlier) > 0 {
+	ids := map[uint64][]editID{}
+	if h.Earlier = renumber(h.Earlier, numbers[current:], listed, 0, ids); len(h.Earlier) > 0 {
 		h.Since = max(h.Since, h.Earlier[0].Number)
 	}
 	if current > 0 { // the list is never null
-		h.Changes = renumber(h.Changes, numbers[:current], listed, h.Since)
+		h.Changes = renumber(h.Changes, numbers[:current], listed, h.Since, ids)
 	}
 
 	for _, c := range slices.Concat(h.Changes, h.Earlier[:min(len(h.Earlier), maxObjectChanges)]) {
 		known := listed[c.Number]
-		added := slices.DeleteFunc(editIDs(c), func(id editID) bool { return slices.Contains(known.Edits, id) })
+		added := slices.DeleteFunc(ids[c.Number], func(id editID) bool { return slices.Contains(known.Edits, id) })
 		if !c.Late && len(added) > 0 {
 			table.Add(strconv.FormatUint(c.Number, 10), listedChange{Time: cmp.Or(known.Time, c.Time), Edits: added})
 		}
@@ -128,22 +142,34 @@ func listedNumbers(h api.ObjectHistory, listed map[uint64]listedChange) [][]uint
 }
 
 // renumber splits and joins changes as they were listed, with numbers above since. It keeps their order, on which a rollback
-// relies. edits is the result of listedNumbers.
-func renumber(changes []api.ObjectChange, edits [][]uint64, listed map[uint64]listedChange, since uint64) (out []api.ObjectChange) {
+// relies. edits is the result of listedNumbers. It adds the edits of each number to ids.
+func renumber(
+	changes []api.ObjectChange, edits [][]uint64, listed map[uint64]listedChange, since uint64, ids map[uint64][]editID,
+) (out []api.ObjectChange) {
 	latest := since
 	for i, numbers := range slices.Backward(edits) {
 		c := changes[i]
 
-		// Edits that were not listed continue the change. If this node has ended the listed change before them, it may
+		// An edit cannot keep a listed number that breaks the order, or that already has an edit of its object. It gets another
+		// ID with its new number, so that no node takes it for a further, equal edit.
+		own, moved := editIDs(c), []editID{}
+		for j, object := range objectsOf(c) {
+			mayJoin := len(out) > 0 && !slices.Contains(objectsOf(out[len(out)-1]), object)
+			if numbers[j] != 0 && (numbers[j] < latest || numbers[j] == latest && !mayJoin) {
+				own[j], numbers[j] = idOf(own[j], numbers[j]), 0
+				moved = append(moved, own[j])
+			}
+		}
+
+		// Edits without a number continue the change. If this node has ended the listed change before them, it may
 		// already have an edit of the same object, so they begin one with a free number.
 		rest := slices.Max(append(numbers, 0))
 		if rest <= latest {
-			rest = freeNumber(c, numbers, edits[:i], listed, latest)
+			rest = freeNumber(c, moved, listed, latest)
 		}
-		for j, number := range numbers {
-			if number <= since || number < latest {
-				numbers[j] = rest
-			}
+		for j := range numbers {
+			numbers[j] = cmp.Or(numbers[j], rest)
+			ids[numbers[j]] = append(ids[numbers[j]], own[j])
 		}
 
 		for _, number := range ordered.Union(numbers) {
@@ -158,32 +184,15 @@ func renumber(changes []api.ObjectChange, edits [][]uint64, listed map[uint64]li
 	return out
 }
 
-// freeNumber returns a number above latest that is not listed. A late change prefers a lower one than its own, because other
-// nodes have listed its edits one by one, and the following numbers may be those of later changes.
-//
-// An edit that was listed with too low a number keeps the one that has replaced it, or each listing would give it the next.
-// numbers has the listed numbers of the edits, and later has those of the following changes.
-func freeNumber(c api.ObjectChange, numbers []uint64, later [][]uint64, listed map[uint64]listedChange, latest uint64) uint64 {
-	var displaced []editID
-	for i, id := range editIDs(c) {
-		if numbers[i] != 0 {
-			displaced = append(displaced, id)
-		}
-	}
-	isTaken := func(n uint64) bool {
-		hasEdit := func(id editID) bool { return slices.Contains(listed[n].Edits, id) }
-		isOwn := c.Time.Sub(listed[n].Time).Abs() < sameEdit && slices.ContainsFunc(displaced, hasEdit)
-		if isOwn { // unless it is that of an equal edit
-			return slices.ContainsFunc(later, func(numbers []uint64) bool { return slices.Contains(numbers, n) })
-		}
-		return len(listed[n].Edits) > 0
-	}
-
+// freeNumber returns a number above latest that is not listed, or that is listed for one of the moved edits of a change.
+// A late change prefers a lower one than its own, because other nodes have listed its edits one by one, and the following
+// numbers may be those of later changes.
+func freeNumber(c api.ObjectChange, moved []editID, listed map[uint64]listedChange, latest uint64) uint64 {
 	n := max(c.Number, latest+1)
 	for c.Late && n > latest+1 && len(listed[n].Edits) > 0 {
 		n--
 	}
-	for isTaken(n) {
+	for len(listed[n].Edits) > 0 && !slices.ContainsFunc(listed[n].Edits, func(id editID) bool { return slices.Contains(moved, id) }) {
 		n++
 	}
 	return n

@@ -1,6 +1,7 @@
 package kubesync
 
 import (
+	"cmp"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -8,6 +9,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/env/envtest"
@@ -103,6 +106,45 @@ func TestRepeatedListingsSettle(t *testing.T) {
 		list(first)
 		if got, again := list(second), list(second); got != again {
 			t.Errorf("after %q, the node with %q lists %q, and then %q", first, second, got, again)
+		}
+	}
+}
+
+// Three objects each alternate between two versions, so equal edits recur. One node receives two of the edits in another order.
+func TestNumbersKeepTheirEdits(t *testing.T) {
+	random := rand.New(rand.NewPCG(testseed.Get(t), 0))
+	history := func(objects []string) (changes []api.ObjectChange) {
+		versions := map[string]int{}
+		for i, name := range objects {
+			object := api.PolicyName{Name: name}
+			if i == 0 || random.IntN(3) > 0 || slices.Contains(objectsOf(changes[0]), object) {
+				changes = slices.Insert(changes, 0, api.ObjectChange{Number: uint64(100 + 2*i), Time: time.Unix(int64(100+2*i), 0)})
+			}
+			changes[0].Policies = append(changes[0].Policies, api.PolicyEdit{PolicyName: object, Before: fmt.Sprint(versions[name] % 2)})
+			versions[name]++
+		}
+		return changes
+	}
+
+	for range 200 {
+		var objects []string
+		for range 7 {
+			objects = append(objects, string(rune('a'+random.IntN(3))))
+		}
+		swapped, i := slices.Clone(objects), random.IntN(len(objects)-1)
+		swapped[i], swapped[i+1] = swapped[i+1], swapped[i]
+
+		table, nodes := newListedTable(t), [][]api.ObjectChange{history(objects), history(swapped)}
+		first := map[int]string{}
+		for turn := range 6 {
+			got := agreeOnNumbers(table, api.ObjectHistory{Since: 95, Changes: nodes[turn%2]}).Changes
+			text := formatChanges(got)
+			first[turn%2] = cmp.Or(first[turn%2], text)
+			editsTwice := func(c api.ObjectChange) bool { return sets.New(objectsOf(c)...).Len() < len(c.Policies) }
+			if text != first[turn%2] || slices.ContainsFunc(got, editsTwice) {
+				t.Fatalf("of the nodes with %q and %q, number %d lists %q, and at first %q",
+					formatChanges(nodes[0]), formatChanges(nodes[1]), turn%2, text, first[turn%2])
+			}
 		}
 	}
 }
