@@ -1,12 +1,9 @@
 package unprotected
 
 import (
-	"fmt"
+	"cmp"
 	"maps"
-	"slices"
 	"time"
-
-	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
@@ -14,100 +11,90 @@ import (
 )
 
 // The protection of a service is that of its weakest workload. It therefore rises while a canary with a stricter policy runs
-// alone, and falls again when the other pods have been replaced. No workload has lost anything then.
+// alone, and falls again when the other pods have been replaced. Nothing is lost then, because each controller has what it had.
 
-// replaceTime is how long the replacement of a workload may take.
-const replaceTime = 5 * time.Minute
+const (
+	// replaceTime is how long the replacement of a workload may take.
+	replaceTime = 5 * time.Minute
+	// maxControllers limits the controllers in a record.
+	maxControllers = 8
+)
 
-// provisional has the parts that a record has gained only because weaker workloads have ended.
-type provisional struct {
-	parts    parts
-	until    time.Time
-	expected sets.Set[shape] // of the workloads that may replace them
+// controllerRecord is the last known protection of the workloads of one controller.
+type controllerRecord struct {
+	Parts parts     `json:"parts,omitempty"`
+	Ended time.Time `json:"ended,omitzero"` // zero while one of them runs
 }
 
-// A shape is what a workload has in common with its replacement.
-type shape struct {
-	labels     string
-	account    identity.Account
-	anyVersion bool
+func (c controllerRecord) equal(other controllerRecord) bool {
+	return c.Parts == other.Parts && c.Ended.Equal(other.Ended)
 }
 
-// shapeOf returns the shape of a workload that is replaced in the same version, on any node.
-func shapeOf(x *identity.Workload) shape {
-	return shape{labels: labelsWithout(x, func(key, _ string) bool { return naming.PerWorkload[key] }), account: x.ServiceAccount}
+func (c controllerRecord) isExpired(now time.Time) bool {
+	return !c.Ended.IsZero() && !now.Before(c.Ended.Add(replaceTime))
 }
 
-// shapeInAnyVersion returns the shape that a workload keeps in a rollout.
-func shapeInAnyVersion(x *identity.Workload) shape {
-	return shape{labels: labelsWithout(x, naming.IsVolatile), anyVersion: true}
-}
-
-// labelsWithout returns the labels of a workload as a key, without those of its node and some others.
-func labelsWithout(x *identity.Workload, omits func(key, value string) bool) string {
-	labels := maps.Clone(x.Labels)
-	maps.DeleteFunc(labels, func(key, value string) bool { return naming.IsPlacement(key) || omits(key, value) })
-	return fmt.Sprintf("%q", map[string]string(labels))
-}
-
-func shapesOf(workloads []*identity.Workload, of func(*identity.Workload) shape) sets.Set[shape] {
-	shapes := sets.New[shape]()
+// partsByController returns the active parts of some workloads for each controller. A workload without one counts as its own.
+func partsByController(s *state.State, sub subject, workloads []*identity.Workload) map[string]parts {
+	groups := map[string][]*identity.Workload{}
 	for _, x := range workloads {
-		shapes.Insert(of(x))
+		name := cmp.Or(naming.OwnerFromLabels(x.Name, x.Labels), x.Name)
+		groups[name] = append(groups[name], x)
 	}
-	return shapes
+
+	active := map[string]parts{}
+	for name, group := range groups {
+		active[name] = protectionOf(s, sub, group).active()
+	}
+	return active
 }
 
-// rememberRunning notes the workloads of a check. A known service that does not run keeps its last ones.
-func (w *Watcher) rememberRunning(running members) {
-	maps.DeleteFunc(w.ran, func(sub subject, _ []*identity.Workload) bool {
-		_, known := w.records[sub]
-		return !known
-	})
-	maps.Copy(w.ran, running)
+// updatedControllers returns the controllers for the record of a service that lacks nothing. It returns nil if they all have
+// the same protection, as in most services.
+func (r record) updatedControllers(s *state.State, sub subject, workloads []*identity.Workload, now time.Time) map[string]controllerRecord {
+	if len(r.Controllers) == 0 && len(workloads) == 1 {
+		return nil
+	}
+
+	all := map[string]controllerRecord{}
+	for name, c := range r.Controllers {
+		all[name] = controllerRecord{c.Parts, cmp.Or(c.Ended, now.UTC())}
+	}
+	for name, active := range partsByController(s, sub, workloads) {
+		all[name] = controllerRecord{Parts: active}
+	}
+	maps.DeleteFunc(all, func(_ string, c controllerRecord) bool { return c.isExpired(now) })
+
+	distinct := map[parts]bool{}
+	for _, c := range all {
+		distinct[c.Parts] = true
+	}
+	if len(distinct) == 1 || len(all) > maxControllers {
+		return nil
+	}
+	return all
 }
 
-// noteProvisional remembers the gains of a service that its previous workloads would still lack.
-func (w *Watcher) noteProvisional(s *state.State, sub subject, workloads []*identity.Workload, gained parts, now time.Time) {
-	if gained == 0 {
-		return
-	}
-	earlier := w.ran[sub]
-	gained &^= protectionOf(s, sub, earlier).active()
-	if gained == 0 {
-		return
-	}
-	lacksGain := func(x *identity.Workload) bool {
-		return gained&^protectionOf(s, sub, []*identity.Workload{x}).active() != 0
-	}
-	stronger, current := slices.DeleteFunc(slices.Clone(earlier), lacksGain), shapesOf(workloads, shapeInAnyVersion)
-	if !shapesOf(stronger, shapeInAnyVersion).IsSuperset(current) { // a new workload has brought the gain
-		return
-	}
-
-	// Another version counts as a replacement only if it cannot be the next version of a workload that has the gain.
-	ended := shapesOf(earlier, shapeInAnyVersion).Difference(current)
-	p := w.provisional[sub]
-	w.provisional[sub] = provisional{p.parts | gained, now.Add(replaceTime), shapesOf(earlier, shapeOf).Union(ended).Union(p.expected)}
-}
-
-// withdrawProvisional lowers the records whose provisional parts have ended only because the earlier workloads are back.
-func (w *Watcher) withdrawProvisional(s *state.State, running members) {
-	maps.DeleteFunc(w.provisional, func(_ subject, p provisional) bool { return !w.env.Now().Before(p.until) })
-	for sub, p := range w.provisional {
-		hasCause := w.lapses[sub] != nil && len(w.lapses[sub].causes) > 0
-		isNewAndWeaker := func(x *identity.Workload) bool {
-			isWeaker := p.parts&^protectionOf(s, sub, []*identity.Workload{x}).active() != 0
-			return isWeaker && !p.expected.HasAny(shapeOf(x), shapeInAnyVersion(x))
-		}
-		if hasCause || len(running[sub]) == 0 || slices.ContainsFunc(running[sub], isNewAndWeaker) {
+// readmitControllers removes the parts from records that are lacking only because a controller that never had them is back.
+func (w *Watcher) readmitControllers(s *state.State, running members) {
+	for sub, workloads := range running {
+		r := w.records[sub]
+		if len(r.Controllers) == 0 {
 			continue
 		}
 
-		recorded := w.records[sub].Parts
-		if ended := recorded & p.parts &^ protectionOf(s, sub, running[sub]).active(); ended != 0 {
-			w.accept(sub, recorded&^ended)
-			delete(w.provisional, sub)
+		var neverHad, lost parts
+		for name, active := range partsByController(s, sub, workloads) {
+			had := r.Parts
+			if c, known := r.Controllers[name]; known && !c.isExpired(w.env.Now()) {
+				had &= c.Parts
+			}
+			neverHad |= r.Parts &^ had &^ active
+			lost |= had &^ active
+		}
+		if excused := neverHad &^ lost; excused != 0 {
+			r.Parts, r.Missing = r.Parts&^excused, r.Missing&^excused
+			w.put(sub, r)
 		}
 	}
 }

@@ -11,11 +11,11 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// runWeb starts a pod of shop/web.
+// runWeb starts a pod of shop/web. Each track has its own Deployment.
 func (r *rig) runWeb(name, track string, ownership identity.Ownership, edits ...func(*identity.Workload)) {
 	r.now = r.now.Add(time.Second)
 	w := identity.Workload{
-		ID: name, Namespace: "shop", Name: name, Local: true, Source: identity.SourceCNI, Since: r.now, Ownership: ownership,
+		ID: name, Namespace: "shop", Name: "web-" + track + "-" + name + "-x7k2p", Local: true, Source: identity.SourceCNI, Since: r.now, Ownership: ownership,
 		Labels: identity.Labels{"app": "web", "track": track, "pod-template-hash": name}, Service: identity.Service{Namespace: "shop", Name: "web"},
 		Addrs: []netip.Addr{netip.AddrFrom4([4]byte{10, 0, byte(r.now.Unix() >> 8), byte(r.now.Unix())})},
 	}
@@ -58,6 +58,20 @@ func TestStricterCanaryRunsAlone(t *testing.T) {
 			r.pass(10 * time.Second)
 			r.runWeb("next", "stable", identity.ByOwner, labeled("version", "v2"))
 		}},
+		"the daemon restarts meanwhile": {alone: time.Minute, then: func(r *rig) {
+			r.stop()
+			r.start()
+			r.pass(10 * time.Second)
+			stableReturns(r)
+		}},
+		"the stable pod returns with less": {alone: time.Minute, want: []string{"shop/web lost the isolation of ingress;"}, then: func(r *rig) {
+			r.runWeb("next", "stable", identity.ByOwner, labeled("app", "typo"))
+		}},
+		"the stable pod gains it, and then loses it": {alone: 10 * time.Second, want: []string{lost}, then: func(r *rig) {
+			r.runWeb("next", "stable", identity.ByOwner, labeled("track", "canary"))
+			r.pass(10 * time.Second)
+			r.runWeb("last", "stable", identity.ByOwner)
+		}},
 		"the canary had taken over":   {alone: time.Hour, then: stableReturns, want: []string{lost}},
 		"its policy is deleted early": {alone: time.Minute, then: func(r *rig) { r.object("shop/canary", "") }, want: []string{lost}},
 	} {
@@ -78,10 +92,11 @@ func TestStricterCanaryRunsAlone(t *testing.T) {
 	}
 }
 
-// Protection that a rollout has brought is not provisional, however similar the pods are.
+// Protection that a rollout has brought counts at once, however similar the pods are.
 func TestNextRolloutLosesWhatOneHasGained(t *testing.T) {
 	for key, with := range map[string]func(value string) func(*identity.Workload){
-		"version": func(value string) func(*identity.Workload) { return labeled("version", value) },
+		"pod-template-hash": func(value string) func(*identity.Workload) { return labeled("pod-template-hash", value) },
+		"version":           func(value string) func(*identity.Workload) { return labeled("version", value) },
 		"bulkhead.dev/service-account": func(value string) func(*identity.Workload) {
 			return func(w *identity.Workload) { w.ServiceAccount = identity.AccountNamed(value) }
 		},
@@ -101,8 +116,12 @@ func TestNextRolloutLosesWhatOneHasGained(t *testing.T) {
 				}
 				rollOut("v1", "v2")
 				r.expect()
-				rollOut("v2", "v3")
-				r.expect("shop/web lost")
+				for _, next := range []string{"v3", "v1"} { // the latter is a rollback
+					rollOut("v2", next)
+					r.expect("shop/web lost")
+					rollOut(next, "v2")
+					r.expect()
+				}
 			})
 		}
 	}

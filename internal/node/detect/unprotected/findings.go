@@ -36,10 +36,12 @@ type finding struct {
 	scope     string
 	workloads []*identity.Workload
 
-	lost   parts // for kindLost, with the following three fields
+	lost   parts // for kindLost, with the following four fields
 	now    protection
 	causes []cause
 	began  time.Time
+	// hasOtherRules is set if its policies differ from those that were last enforced. They may block calls that those allowed.
+	hasOtherRules bool
 
 	rename *state.Rename // for kindRenamed
 }
@@ -84,6 +86,7 @@ func (w *Watcher) findings(ctx context.Context, s *state.State, running members)
 		switch {
 		case f.lost != 0:
 			f.kind = kindLost
+			f.hasOtherRules = r.Rules != 0 && r.Rules != r.rulesOf(s.Policies.Set, workloads)
 		case renames[sub.Service] != nil && sub.quarantine == "" && !r.Accepted:
 			f.kind, f.rename = kindRenamed, renames[sub.Service]
 		case r.Stray && !isDecided(s, sub.Service):

@@ -58,6 +58,10 @@ func (w *Watcher) alertOf(ctx context.Context, s *state.State, e episode, group 
 		}
 		if has(advice.Protect) {
 			label = "restore the missing policies from their source, or write new ones: "
+			needsPolicy := func(f finding) bool { return f.lost&^f.now.written != 0 }
+			if !slices.ContainsFunc(group, needsPolicy) && slices.ContainsFunc(group, func(f finding) bool { return f.hasOtherRules }) {
+				label = "the policies have changed since they were last enforced, so restore them from their source, or try them first: "
+			}
 			if len(opening) > 0 {
 				label = "remove that rule in its source, or narrow it to the learned calls: "
 			}
@@ -216,9 +220,9 @@ func lossText(words directory.Words, f finding) string {
 func (w *Watcher) restoring(ctx context.Context, s *state.State, words directory.Words, group []finding) (list []advice.Advice, managed []string) {
 	isSeen := func(f finding) bool { return w.env.Config.Kubernetes != nil && f.quarantine == "" && len(f.causes) > 0 }
 	seen := slices.DeleteFunc(slices.Clone(group), func(f finding) bool { return !isSeen(f) })
-	managed, namespaces := w.managedCauses(ctx, loss{s, seen})
+	managed, namespaces := w.managedCauses(ctx, loss{s, seen, w.env.Now()})
 	needsCommit := func(f finding) bool { return namespaces[f.Namespace] || namespaces[""] }
-	list = w.undoing(ctx, loss{s, slices.DeleteFunc(seen, needsCommit)})
+	list = w.undoing(ctx, loss{s, slices.DeleteFunc(seen, needsCommit), w.env.Now()})
 	if len(list) > maxNamed { // a part of them could restore an isolation without its permissions
 		list = nil
 	}
@@ -237,6 +241,7 @@ func (w *Watcher) restoring(ctx context.Context, s *state.State, words directory
 			continue
 		}
 		relabeling, needsMode := labels.advise(ctx, f)
+		mayEnforce := !labels.wouldBlock(f) && !f.hasOtherRules
 		switch {
 		case f.quarantine != "":
 			c := command.Quarantine(f.target().Shown(s.View))
@@ -246,10 +251,10 @@ func (w *Watcher) restoring(ctx context.Context, s *state.State, words directory
 			list = append(list, advice.Advice{Command: c.String(), Purpose: advice.Quarantine, Services: []string{f.String()}})
 		case len(relabeling) > 0:
 			list = append(list, relabeling...)
-			if needsMode && !labels.wouldBlock(f) {
+			if needsMode && mayEnforce {
 				modes = append(modes, f)
 			}
-		case f.lost&^f.now.written == 0 && !labels.wouldBlock(f):
+		case f.lost&^f.now.written == 0 && mayEnforce:
 			modes = append(modes, f)
 		default:
 			policies = append(policies, f)

@@ -142,6 +142,10 @@ func (w *Watcher) follow(c change) {
 		} else if l := w.lapseOf(sub); r.Parts&taken != 0 {
 			c.taken, c.from, w.lastCause = taken, workloads, c.at
 			l.add(c.cause)
+			if r.Rules == 0 {
+				r.Rules = r.rulesOf(c.before.Policies.Set, workloads)
+				w.put(sub, r)
+			}
 			if l.since.IsZero() && len(running[sub]) > 0 {
 				l.since = c.at
 			}
@@ -189,7 +193,7 @@ func (w *Watcher) observe(s *state.State, running members, now time.Time) {
 		case s.Modes.Resolve(sub.Service).Source == state.FromResponse: // it will end
 		case known && active != 0 && w.onlyStraysEnforce(s, sub, workloads):
 		default:
-			w.noteProvisional(s, sub, workloads, active&^r.Parts, now)
+			r.Controllers = r.updatedControllers(s, sub, workloads, now)
 			w.raise(sub, w.describe(s, workloads, r, active), now)
 		}
 	}
@@ -224,7 +228,8 @@ func (w *Watcher) isOpenElsewhere(s *state.State, sub subject) bool {
 
 // describe returns the record of a service that lacks nothing.
 func (w *Watcher) describe(s *state.State, workloads []*identity.Workload, r record, active parts) record {
-	r.Parts, r.Missing, r.Policies, r.ModeFrom, r.Labels = active, 0, nil, "", nil
+	r.Parts, r.Missing, r.Rules = active, 0, 0
+	r.Policies, r.ModeFrom, r.Labels = nil, "", nil
 	if active != 0 {
 		r.Policies = providers(s.Policies.Set, workloads)
 		r.ModeFrom = s.Modes.Origin(workloads[0].Service).Source
@@ -245,10 +250,11 @@ func (w *Watcher) raise(sub subject, r record, now time.Time) {
 		delete(w.lapses, sub)
 	}
 	isSame := r.Parts == old.Parts && r.ModeFrom == old.ModeFrom && r.Stray == old.Stray && r.Until.Equal(old.Until) &&
-		r.Missing == old.Missing && slices.Equal(r.Policies, old.Policies)
+		r.Missing == old.Missing && r.Rules == old.Rules && slices.Equal(r.Policies, old.Policies)
+	hasSameWorkloads := maps.Equal(r.Labels, old.Labels) && maps.EqualFunc(r.Controllers, old.Controllers, controllerRecord.equal)
 	if !known || !isSame || recovers {
 		r.Since = now
-	} else if now.Before(old.Written.Add(renewEvery)) && maps.Equal(r.Labels, old.Labels) {
+	} else if now.Before(old.Written.Add(renewEvery)) && hasSameWorkloads {
 		return
 	}
 	w.put(sub, r)

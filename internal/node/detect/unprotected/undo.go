@@ -12,6 +12,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/model/policyhistory"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
+	"github.com/bulkhead-firewall/bulkhead/internal/rules/policytext"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/advice"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/policy"
@@ -21,6 +22,7 @@ import (
 type loss struct {
 	state    *state.State
 	findings []finding
+	now      time.Time
 }
 
 // undoing returns the commands that revert the changes behind a loss. It returns nil unless they restore all of it and revert
@@ -46,6 +48,9 @@ func (w *Watcher) undoing(ctx context.Context, l loss) []advice.Advice {
 		part, namespaces, others := l.split(inEffect)
 		if slices.ContainsFunc(part.writes(), later.losesReplacement) {
 			return nil // the policy could return only after that undo, and its calls would be blocked until then
+		}
+		if l.enforcesUntried(inEffect, part, undone) {
+			return nil
 		}
 		_, open := part.where(func(_ int, w write) bool { return later.isReplaced(w) })
 		if len(open.policies)+len(open.modes) == 0 {
@@ -80,6 +85,31 @@ func (w *Watcher) undoing(ctx context.Context, l loss) []advice.Advice {
 		return nil
 	}
 	return append(permissions, causes...)
+}
+
+// enforcesUntried reports whether a change has edited the rules of a service after that had lost its mode, and the advice
+// keeps the edit. part has the edits that the advice reverts, and undone has those of the later changes.
+func (l loss) enforcesUntried(c, part, undone edits) bool {
+	for _, e := range c.policies {
+		before := setOf(api.PolicyText{PolicyName: e.PolicyName}, e.Before)
+		key := policy.Key(e.PolicyName)
+		old, current := before.Find(key), l.state.Policies.Set.Find(key)
+		hasSameRules := old != nil && current != nil && policytext.SameRules(old, current)
+		if hasSameRules || slices.Contains(part.policies, e) {
+			continue
+		}
+
+		applies := func(x *identity.Workload) bool {
+			return len(before.Applying(x)) > 0 || slices.Contains(l.state.Policies.Set.Applying(x), current)
+		}
+		for _, f := range l.findings {
+			wasUnenforced := f.now.mode != policy.Enforce && !f.isCausedBy(undone)
+			if wasUnenforced && f.hasOtherRules && slices.ContainsFunc(f.workloads, applies) {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // attributed is a change of objects. The undo of its number reverts only the edits of other tools.
@@ -246,7 +276,7 @@ func (l loss) widensOnlyUnenforced(before *policy.Set, current *policy.Policy) (
 	if err != nil {
 		return false
 	}
-	for _, x := range l.state.View.In(current.Key().Namespace) {
+	for _, x := range slices.Concat(l.state.View.In(current.Namespace), l.state.View.Past(l.now)) { // a job may have no pod
 		applies := len(before.Applying(x))+len(after.Applying(x)) > 0
 		if applies && l.state.Enforces(x) {
 			return false

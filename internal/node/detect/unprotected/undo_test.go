@@ -429,3 +429,74 @@ func TestUndoSparesOtherWideRules(t *testing.T) {
 		r.expect(want)
 	}
 }
+
+func TestUndoSparesThePermissionOfAStoppedJob(t *testing.T) {
+	r := newRig(t, inKubernetes)
+	r.run("shop/db shop/web shop/backup")
+	r.object("shop/db", "podSelector: {matchLabels: {app: db}}, policyTypes: [Ingress]")
+	r.object("shop/backup", "podSelector: {matchLabels: {app: backup}}, policyTypes: [Ingress]")
+	r.object("shop/both", webIngress)
+	r.label("shop", map[string]string{"": "enforce", "web": "alert"})
+	r.expect()
+	r.end("shop/backup")
+	r.pass(time.Minute)
+
+	r.object("shop/db", "")
+	r.object("shop/both", "podSelector: {matchExpressions: [{key: app, operator: In, values: [web, backup]}]}, "+
+		"ingress: [{from: [{namespaceSelector: {}}]}]")
+	r.expect("bulkhead protect shop/db;")
+}
+
+// Only the policies that were last enforced are known to allow the calls of a service.
+func TestAdviceEnforcesNoUntriedRules(t *testing.T) {
+	const (
+		allowAPI = "podSelector: {matchLabels: {app: db}}, isolate: false, ingress: [{from: [{podSelector: {matchLabels: {app: api}}}]}]"
+		closeOut = "podSelector: {}, policyTypes: [Egress]"
+		tryFirst = "try them first: bulkhead protect shop/db;"
+		setMode  = "restore it: bulkhead mode shop/db enforce;"
+	)
+	alert := map[string]string{"": "alert"}
+	for name, tt := range map[string]struct {
+		happen func(*rig)
+		want   string
+	}{
+		"a written mode":       {func(r *rig) { r.label("shop", alert) }, setMode},
+		"with a deleted rule":  {func(r *rig) { r.label("shop", alert); r.object("shop/allow", "") }, tryFirst},
+		"with a new isolation": {func(r *rig) { r.label("shop", alert); r.object("shop/out", closeOut) }, tryFirst},
+		"with a renamed policy": {func(r *rig) {
+			r.label("shop", alert)
+			r.objects(map[string]string{"shop/allow": "", "shop/api": allowAPI})
+		}, setMode},
+		"the rule returns": {func(r *rig) {
+			r.label("shop", alert)
+			r.object("shop/allow", "")
+			r.expect(tryFirst)
+			r.object("shop/allow", allowAPI)
+		}, setMode},
+		"an isolation follows a removed label": {func(r *rig) {
+			r.label("shop", nil)
+			r.expect("bulkhead undo")
+			r.object("shop/out", closeOut)
+		}, tryFirst},
+		"a restart ends the undo": {func(r *rig) {
+			r.label("shop", nil)
+			r.object("shop/allow", "")
+			r.expect("bulkhead undo")
+			r.stop()
+			r.since, r.earlier, r.changes = r.changes[0].Number, r.changes, nil
+			r.start()
+		}, tryFirst},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newRig(t, inKubernetes)
+			r.run("shop/db")
+			r.object("shop/closed", "podSelector: {}, policyTypes: [Ingress]")
+			r.object("shop/allow", allowAPI)
+			r.label("shop", enforce)
+			r.expect()
+
+			tt.happen(r)
+			r.expect(tt.want)
+		})
+	}
+}

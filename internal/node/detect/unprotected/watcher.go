@@ -6,7 +6,7 @@
 // Rules that differ from that state have their own alerts.
 //
 //   - record.go has the last known protection, and track.go follows the changes of the state;
-//   - provisional.go excuses the return of weaker workloads that were only being replaced;
+//   - controllers.go excuses the return of weaker workloads that were only being replaced;
 //   - journal.go recognizes the commands of the kubectl plugin, which reach a daemon like the writes of any other tool;
 //   - findings.go decides which differences are reported, episodes.go groups them into alerts, and text.go words those;
 //   - undo.go finds the changes whose undo restores a loss, and rewind.go decides whether they can still be undone;
@@ -63,9 +63,6 @@ type Watcher struct {
 	sent    map[string]string // the essence of each open alert that this daemon has sent, by episode
 	reads   reads
 
-	ran         members // at the last check that saw each subject run
-	provisional map[subject]provisional
-
 	lastCause time.Time // of any lapse
 
 	warnings int // the number of those in status
@@ -112,7 +109,6 @@ type cause struct {
 // New creates the Watcher. Call Connect before using it.
 func New(e env.Env, desired *desired.State) *Watcher {
 	w := &Watcher{env: e, desired: desired, queued: make(chan struct{}, 1), lapses: map[subject]*lapse{}, sent: map[string]string{}}
-	w.ran, w.provisional = members{}, map[subject]provisional{}
 	shared := e.Ledger
 	if shared == nil {
 		w.private = ledger.New(e.Store, e.Hub, e.Log, e.Now)
@@ -216,9 +212,8 @@ func (w *Watcher) Check(ctx context.Context) {
 
 	w.checked = w.env.Now()
 	running := w.running(s, nil)
-	w.withdrawProvisional(s, running)
+	w.readmitControllers(s, running)
 	w.observe(s, running, w.env.Now())
-	w.rememberRunning(running)
 	listed := w.hooks.Alerts(alert.Unprotected)
 	w.acceptAcknowledged(s, running, listed)
 	found, waiting := w.findings(ctx, s, running)
@@ -269,8 +264,6 @@ func (w *Watcher) load(s *state.State) (watches bool) {
 		}
 		if slices.ContainsFunc(alive, precedes) {
 			w.records, w.checked = nil, time.Time{}
-			clear(w.ran)
-			clear(w.provisional)
 			clear(w.lapses)
 			clear(w.sent)
 			return false
