@@ -3,6 +3,7 @@ package story
 import (
 	"encoding/json"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 )
@@ -485,6 +486,15 @@ var correctionsOfV09 = []*correction{
 	},
 	{
 		since: "v0.9.0", commands: "`protect`",
+		result: "A learned call to a name gets no rule if the active policies deny the lookup of that name, until you allow the call. " +
+			"The rule used to allow the lookup again.",
+		leaves: otherVerdicts,
+		explains: func(d difference) bool {
+			return d.in("protect") && withheldName.MatchString(d.current.stdout) && !withheldName.MatchString(d.previous.stdout)
+		},
+	},
+	{
+		since: "v0.9.0", commands: "`protect`",
 		result: "For a team, as for an administrator, a service waits if a list of its namespace would begin to block a recorded lookup. " +
 			"Allow or deny that lookup.",
 		leaves: otherVerdicts,
@@ -508,6 +518,9 @@ var correctionsOfV09 = []*correction{
 		},
 	},
 }
+
+// withheldName matches the note about a generated rule for a DNS name that was left out.
+var withheldName = regexp.MustCompile(`\.example \S+ gets no rule, because the active policies deny it`)
 
 // omitsOpenDirection reports whether protect lacks questions that were only about open directions, or the run that
 // answered them without narrowing anything.

@@ -85,7 +85,7 @@ func (k *checker) adviceIsTrue(t *turn, a advice) {
 		f.keepsModes(f.isSubject)
 	case "restrict":
 		f.staysWithSubjects()
-		f.opensOnlyLearned()
+		f.opensOnlyGranted()
 	case "enforce":
 		f.switches(no)
 		f.setsMode(func(mode string) bool { return mode == "enforce" })
@@ -239,16 +239,16 @@ func (f following) staysWithSubjects() {
 	f.keepsModes(f.isSubject)
 }
 
-// opensOnlyLearned requires that no call begins to pass, except one that has passed before and that nobody refused,
-// and the lookup that it needs.
-func (f following) opensOnlyLearned() {
+// opensOnlyGranted requires that no call begins to pass, except one that the user has allowed, and the lookup that it needs.
+// An answer allows the outside clients or the lookups that its question is about.
+func (f following) opensOnlyGranted() {
+	answers := strings.Join(f.t.command.flags["--answer"], " ")
 	for _, x := range f.t.before.changed(f.t.after) {
 		before, after := f.t.before.verdicts[x], f.t.after.verdicts[x]
 		opens := before.passes == no && after.passes == yes
-		isLearned := slices.ContainsFunc(sortedCalls(f.everPassed), func(y call) bool {
-			return !f.refused[y] && (y == x || y.byName() && y.lookup() == x)
-		})
-		f.want("opens", !opens || isLearned, "%v changed from %v to %v", x, before, after)
+		isAllowed := slices.ContainsFunc(sortedCalls(f.granted), func(y call) bool { return y == x || y.byName() && y.lookup() == x })
+		isAnswered := strings.Contains(answers, "published:") && !isService(x.client) || strings.Contains(answers, "lookups:") && isName(x.server)
+		f.want("opens", !opens || isAllowed || isAnswered, "%v changed from %v to %v", x, before, after)
 	}
 }
 

@@ -66,7 +66,7 @@ func TestAdviceIsJudgedByItsEffect(t *testing.T) {
 	allowLookup := advice{Purpose: "allow", Calls: advised(webToName.lookup())}
 	deny := advice{Purpose: "deny", Calls: advised(apiToDB)}
 	protect := advice{Purpose: "protect", Services: db}
-	restrict := advice{Purpose: "restrict", Services: db}
+	restrict := advice{Purpose: "restrict", Services: []string{"shop/api", "shop/db"}}
 	enforce := advice{Purpose: "enforce", Command: "bulkhead mode shop/db enforce", Services: db}
 	open := advice{Purpose: "open", Command: "bulkhead mode shop/db alert", Services: db}
 	quarantine := advice{Purpose: "quarantine", Services: db}
@@ -107,9 +107,10 @@ func TestAdviceIsJudgedByItsEffect(t *testing.T) {
 		{"another service is enforced", protect, apiInAlert, same, "protect-changes-mode"},
 
 		{"a learned call is blocked", restrict, same, with(verdicts{apiToDB: blocking}), ""},
-		{"a learned call returns", restrict, with(verdicts{apiToDB: blocking}), same, ""},
+		{"a learned call returns", restrict, with(verdicts{apiToDB: blocking}), same, "restrict-opens"},
+		{"an allowed call returns", restrict, with(verdicts{webToAPI: blocking}), same, ""},
 		{"a new call opens", restrict, same, with(verdicts{webToDB: passing}), "restrict-opens"},
-		{"another service is enforced", restrict, apiInAlert, same, "restrict-changes-mode"},
+		{"another service is enforced", advice{Purpose: "restrict", Services: db}, apiInAlert, same, "restrict-changes-mode"},
 
 		{"its service blocks", enforce, dbInAlert, same, ""},
 		{"its mode stays", enforce, dbInAlert, dbInAlert, "enforce-misses-mode"},
@@ -134,7 +135,7 @@ func TestAdviceIsJudgedByItsEffect(t *testing.T) {
 			p, a := newShopPlayer("cni"), c.advice
 			shown := effect{Changes: []permissionChange{{Service: "shop/db", Direction: "ingress", Peer: "shop/web", Gains: "TCP/5432"}}}
 			a.source, a.learned = &command{output: output{Effect: &shown}}, map[call]bool{webToAPI: true, apiToDB: true}
-			p.everPassed = a.learned
+			p.granted = map[call]bool{webToAPI: true}
 			followed := &turn{before: c.before, after: c.after, command: parseCommand(argumentsOf(a.Command))}
 
 			if got := brokenCheck(p, func(k *checker) { k.adviceIsTrue(followed, a) }); got != c.want {

@@ -22,6 +22,7 @@ type memory struct {
 	byAddress    map[call]bool      // calls to names that a command or a printed risk named by address, or by an alias's target (law 7)
 	deferred     map[call]answer    // what a command decided for an end that had no policy yet (law 9)
 	decidedBy    map[call]*command  // the command that last allowed or denied a call (law 9)
+	granted      map[call]bool      // calls that the user has allowed, and not denied since (law 15)
 	undoable     []*change          // those that are not undone, the latest last (law 3)
 	generations  []*turn            // all commands that made a change, since a service was last forgotten (law 3)
 	tried        map[call]try       // all calls that were made (law 11)
@@ -58,7 +59,7 @@ func newMemory() memory {
 		stoppedIn: map[string]string{}, stoppedAt: map[string]time.Time{}, tried: map[call]try{},
 		everPassed: map[call]bool{}, byAddress: map[call]bool{}, deferred: map[call]answer{}, lastUsed: map[call]time.Time{}, trials: map[string]bool{},
 		asked: map[string]question{}, withoutRule: map[call]bool{}, overTCP: map[call]bool{}, resolvedBy: map[call]netip.Addr{}, decidedBy: map[call]*command{},
-		openToOutside: map[call]bool{},
+		openToOutside: map[call]bool{}, granted: map[call]bool{},
 	}
 }
 
@@ -184,6 +185,11 @@ func (p *player) rememberDecision(t *turn) {
 			if p.names(c, x) && before.allowed().differs(wanted) && p.tookEffect(t, x, wanted) {
 				p.confirmed[x], p.decidedBy[x] = wanted, c
 			}
+			if p.names(c, x) && c.allows() {
+				p.granted[x] = true
+			} else if p.names(c, x) {
+				delete(p.granted, x)
+			}
 			if !p.partitioned && !c.has("--for") && p.names(c, x) && p.isDeferred(c, x, t) {
 				p.deferred[x] = wanted
 			}
@@ -204,7 +210,7 @@ func (p *player) rememberOpenPorts(t *turn) {
 			return (step.Action == "alert" || step.Action == "revise") && slices.Contains(step.Services, p.stored(s))
 		})
 		if isAnswered && isRecorded && !p.partitioned && t.after.verdicts[x].allowed() == yes {
-			p.deferred[x], p.openToOutside[x] = yes, true
+			p.deferred[x], p.openToOutside[x], p.granted[x] = yes, true, true
 		} else if !isAnswered && strings.Contains(strings.Join(c.flags["--answer"], " "), "published:") {
 			delete(p.openToOutside, x)
 		}

@@ -50,6 +50,25 @@ func TestGeneratedRuleOpensNoDeniedCall(t *testing.T) {
 	}
 }
 
+func TestGeneratedRuleOpensNoDeniedLookup(t *testing.T) {
+	const list = "{apiVersion: bulkhead.dev/v1alpha1, kind: Policy, metadata: {name: list, namespace: shop}, " +
+		"spec: {isolate: false, podSelector: {matchLabels: {app: api}}, lookups: {names: [%s]}}}"
+	for listed, wantsRule := range map[string]bool{"pay.example": true, "other.example": false} {
+		s := newShop(t)
+		s.dialByName("pay.example")
+		s.apply("enforce", fmt.Sprintf(list, listed))
+		out := s.protect("", "--yes") + s.protect("", "--yes")
+
+		rules := s.Desired.Snapshot().Policies.Set.Lookups(s.Index.View().Workload("shop/api"))
+		if allowed, reason := rules.Decide("pay.example"); allowed != wantsRule {
+			t.Errorf("with %s in the list, the lookup is allowed: %t (%s)", listed, allowed, reason)
+		}
+		if strings.Contains(out, "shop/api → pay.example TCP/443 gets no rule") == wantsRule {
+			t.Errorf("with %s in the list, got:\n%s", listed, out)
+		}
+	}
+}
+
 func TestPlanOmitsDeniedCallsBetweenMembers(t *testing.T) {
 	s := newScene(t, "shop/api")
 	s.start("shop/db", func(w *identity.Workload) {

@@ -202,7 +202,7 @@ func (r *rework) opening(
 			if err != nil { // the rule is invalid, which its policy reports
 				break
 			}
-			if peer := r.admitted(subject, d, before, after); peer != "" {
+			if peer := cmp.Or(r.admitted(subject, d, before, after), r.deniedName(subject, x, before)); peer != "" {
 				r.Withheld = append(r.Withheld, Part{subject.Name, x, peer})
 				out = append(out, part)
 				break
@@ -236,4 +236,12 @@ func (r *rework) admitted(subject *effect.Party, d policy.Direction, before, aft
 		return EndOf(r.View, c.Server, c.Port, c.Names).String()
 	}
 	return ""
+}
+
+// deniedName returns the DNS name of a permission if a set denies its lookup, or "". A rule for a name also allows its lookup.
+func (r *rework) deniedName(subject *effect.Party, x reasons.Permission, set *policy.Set) string {
+	if x.Peer == nil || x.Peer.DNSName == "" || effect.MayLookUp(set.LookupsIn(r.View, subject.Workload), normalName(x.Peer.DNSName)) {
+		return ""
+	}
+	return x.Peer.DNSName
 }

@@ -1,4 +1,4 @@
-# The advice with an answer that blocks also promotes a policy, which allows the lookup of a learned call again.
+# The advice with an answer that blocks also promotes a policy. That must not allow the denied lookup of a learned call.
 platform cni
 deploy shop/web tier=front
 deploy shop/db tier=data
