@@ -7,6 +7,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/impact"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/rollout"
 	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/proposal"
@@ -165,7 +166,7 @@ func withAnswersOf(batch *api.Effect, step api.Effect) *api.Effect {
 		if answer, hasSamePorts := byPorts[c.Gains]; hasSamePorts {
 			step.Changes[i].DeniedByPeer = answer
 		} else if cmp.Or(slices.Collect(maps.Values(byPorts))...) != "" {
-			step.Changes[i].DeniedByPeer = "the policies at the other end may still deny some of them"
+			step.Changes[i].DeniedByPeer = impact.MayBeDenied
 		} else if byPorts != nil && !batch.Truncated {
 			step.Changes[i].DeniedByPeer = ""
 		}

@@ -14,6 +14,9 @@ import (
 // maxExamined limits the services with policies that are examined for one wide peer, because the cost would grow with their square.
 const maxExamined = 200
 
+// MayBeDenied describes a gain whose other ends were not all examined.
+const MayBeDenied = "the policies at the other end may still deny some of them"
+
 // otherEnds finds the gains that the other end of their calls does not allow.
 type otherEnds struct {
 	u      *effect.Universe
@@ -117,7 +120,7 @@ func (o *otherEnds) accessOf(e end) *effect.Access {
 func (o *otherEnds) describe(a answers) string {
 	switch {
 	case a.unexamined && !a.blocks:
-		return "the policies at the other end may still deny some of them"
+		return MayBeDenied
 	case a.denier == nil:
 		return ""
 	}
