@@ -486,7 +486,7 @@ var correctionsOfV09 = []*correction{
 	},
 	{
 		since: "v0.9.0", commands: "`protect`",
-		result: "A learned call to a name gets no rule if the active policies deny the lookup of that name, until you allow the call. " +
+		result: "A learned call to a name gets no rule while the lookup of that name is blocked, until you allow the call. " +
 			"The rule used to allow the lookup again.",
 		leaves: otherVerdicts,
 		explains: func(d difference) bool {

@@ -128,7 +128,7 @@ func setTypes(p *policy.Policy, isolated []networkingv1.PolicyType) {
 
 // SameRules reports whether two versions of a policy have the same spec. Their texts cannot be compared: the API server
 // reformats them, fills in defaults and drops empty lists.
-func SameRules(a, b *policy.Policy) bool { return SpecOf(a) == SpecOf(b) }
+func SameRules(a, b *policy.Policy) bool { return specOf(a) == specOf(b) }
 
 // SameVersion reports whether two policies, which may be nil, have the same rules and the same annotations of Bulkhead.
 func SameVersion(a, b *policy.Policy) bool {
@@ -152,8 +152,7 @@ func Settings(p *policy.Policy) map[string]string {
 
 func isSetting(key string) bool { return strings.HasPrefix(key, "bulkhead.dev/") }
 
-// SpecOf returns a text that is equal for policies with the same rules. See [SameRules].
-func SpecOf(p *policy.Policy) string {
+func specOf(p *policy.Policy) string {
 	parts := []string{canonical(frameOf(p))}
 	for _, d := range directions {
 		parts = append(parts, d.String())

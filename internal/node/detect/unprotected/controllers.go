@@ -8,6 +8,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/naming"
+	"github.com/bulkhead-firewall/bulkhead/internal/restart"
 )
 
 // The protection of a service is that of its weakest workload. It therefore rises while a canary with a stricter policy runs
@@ -34,11 +35,20 @@ func (c controllerRecord) isExpired(now time.Time) bool {
 	return !c.Ended.IsZero() && !now.Before(c.Ended.Add(replaceTime))
 }
 
-// partsByController returns the active parts of some workloads for each controller. A workload without one counts as its own.
+// controllerName names what replaces a workload by an equal one. That is usually its controller, whose new template ends the old
+// one. But the pods of a StatefulSet can have different roles, and an Argo Rollout keeps two templates.
+func controllerName(x *identity.Workload) string {
+	if restart.ControllerKind(x.Labels) == "statefulset" {
+		return x.Name
+	}
+	return cmp.Or(naming.OwnerFromLabels(x.Name, x.Labels), x.Name) + x.Labels["rollouts-pod-template-hash"]
+}
+
+// partsByController returns the active parts of some workloads for each controller.
 func partsByController(s *state.State, sub subject, workloads []*identity.Workload) map[string]parts {
 	groups := map[string][]*identity.Workload{}
 	for _, x := range workloads {
-		name := cmp.Or(naming.OwnerFromLabels(x.Name, x.Labels), x.Name)
+		name := controllerName(x)
 		groups[name] = append(groups[name], x)
 	}
 

@@ -92,6 +92,35 @@ func TestStricterCanaryRunsAlone(t *testing.T) {
 	}
 }
 
+func TestOneControllerHasPodsThatDiffer(t *testing.T) {
+	for kind, identify := range map[string]func(w *identity.Workload, n string){
+		"a StatefulSet": func(w *identity.Workload, n string) {
+			w.Name, w.Labels["statefulset.kubernetes.io/pod-name"] = "web-"+n, "web-"+n
+		},
+		"an Argo Rollout": func(w *identity.Workload, n string) {
+			w.Name, w.Labels["rollouts-pod-template-hash"] = "web-"+n+"-"+w.ID, n
+		},
+	} {
+		t.Run(kind, func(t *testing.T) {
+			number := func(n string) func(*identity.Workload) {
+				return func(w *identity.Workload) { delete(w.Labels, "pod-template-hash"); identify(w, n) }
+			}
+			r := newRig(t, inKubernetes)
+			r.runWeb("canary", "canary", identity.ByOwner, number("0"))
+			r.runWeb("stable", "stable", identity.ByOwner, number("1"))
+			r.object("shop/web", webIngress)
+			r.object("shop/canary", "podSelector: {matchLabels: {track: canary}}, policyTypes: [Egress]")
+			r.label("shop", enforce)
+			r.expect()
+
+			r.end("stable")
+			r.pass(10 * time.Second)
+			r.runWeb("next", "stable", identity.ByOwner, number("1"))
+			r.expect()
+		})
+	}
+}
+
 // Protection that a rollout has brought counts at once, however similar the pods are.
 func TestNextRolloutLosesWhatOneHasGained(t *testing.T) {
 	for key, with := range map[string]func(value string) func(*identity.Workload){

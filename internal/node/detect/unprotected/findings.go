@@ -36,12 +36,10 @@ type finding struct {
 	scope     string
 	workloads []*identity.Workload
 
-	lost   parts // for kindLost, with the following four fields
+	lost   parts // for kindLost, with the following three fields
 	now    protection
 	causes []cause
 	began  time.Time
-	// hasOtherRules is set if its policies differ from those that were last enforced. They may block calls that those allowed.
-	hasOtherRules bool
 
 	rename *state.Rename // for kindRenamed
 }
@@ -60,6 +58,7 @@ func (w *Watcher) findings(ctx context.Context, s *state.State, running members)
 	ctx, cancel := context.WithTimeout(ctx, journalWait)
 	defer cancel()
 	read, now := journals{}, w.env.Now()
+	current := &comparison{view: s.View, set: s.Policies.Set}
 	renames := map[identity.Service]*state.Rename{}
 	for _, r := range s.Renames(now) {
 		for _, service := range r.Services {
@@ -86,7 +85,7 @@ func (w *Watcher) findings(ctx context.Context, s *state.State, running members)
 		switch {
 		case f.lost != 0:
 			f.kind = kindLost
-			f.hasOtherRules = r.Rules != 0 && r.Rules != r.rulesOf(s.Policies.Set, workloads)
+			w.noteUntried(f, current)
 		case renames[sub.Service] != nil && sub.quarantine == "" && !r.Accepted:
 			f.kind, f.rename = kindRenamed, renames[sub.Service]
 		case r.Stray && !isDecided(s, sub.Service):

@@ -3,7 +3,6 @@ package unprotected
 import (
 	"cmp"
 	"fmt"
-	"hash/crc32"
 	"slices"
 	"strings"
 	"time"
@@ -13,7 +12,6 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/ledger"
 	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
-	"github.com/bulkhead-firewall/bulkhead/internal/rules/policytext"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -143,8 +141,8 @@ type record struct {
 
 	Controllers map[string]controllerRecord `json:"controllers,omitempty"` // by name; only if their protection differs
 
-	// Rules is the result of rulesOf just before a loss. It is 0 if there is no loss, or if no daemon saw it begin.
-	Rules uint32 `json:"rules,omitempty"`
+	// Untried is set during a loss if the policies allow less than those that were last enforced.
+	Untried bool `json:"untried,omitempty"`
 
 	// Missing has the parts whose loss from the policies was reported. A command that lowers the mode afterwards, as
 	// protect does to try new policies, does not declare that loss.
@@ -197,17 +195,6 @@ func (w *Watcher) put(sub subject, r record) {
 	w.table.Add(sub.key(w.owner), r)
 	w.version++ // any other difference is a write of another node, or a record beyond the limit
 	w.settled = nil
-}
-
-// rulesOf returns a checksum of the policies that apply to some workloads, with their current or their recorded labels.
-func (r record) rulesOf(set *policy.Set, workloads []*identity.Workload) uint32 {
-	var specs []string
-	for _, x := range workloads {
-		for _, p := range slices.Concat(set.Applying(x), set.Applying(r.labeled(x))) {
-			specs = append(specs, policytext.SpecOf(p))
-		}
-	}
-	return max(crc32.ChecksumIEEE(fmt.Append(nil, ordered.Union(specs))), 1)
 }
 
 // providers names the policies that give some workloads their protection. A policy that only adds rules is left out, so that

@@ -59,8 +59,9 @@ func (w *Watcher) alertOf(ctx context.Context, s *state.State, e episode, group 
 		if has(advice.Protect) {
 			label = "restore the missing policies from their source, or write new ones: "
 			needsPolicy := func(f finding) bool { return f.lost&^f.now.written != 0 }
-			if !slices.ContainsFunc(group, needsPolicy) && slices.ContainsFunc(group, func(f finding) bool { return f.hasOtherRules }) {
-				label = "the policies have changed since they were last enforced, so restore them from their source, or try them first: "
+			isUntried := func(f finding) bool { return w.records[f.subject].Untried }
+			if !slices.ContainsFunc(group, needsPolicy) && slices.ContainsFunc(group, isUntried) {
+				label = "the policies allow less than when they were last enforced, so restore them from their source, or try them first: "
 			}
 			if len(opening) > 0 {
 				label = "remove that rule in its source, or narrow it to the learned calls: "
@@ -241,7 +242,7 @@ func (w *Watcher) restoring(ctx context.Context, s *state.State, words directory
 			continue
 		}
 		relabeling, needsMode := labels.advise(ctx, f)
-		mayEnforce := !labels.wouldBlock(f) && !f.hasOtherRules
+		mayEnforce := !labels.wouldBlock(f) && !w.records[f.subject].Untried
 		switch {
 		case f.quarantine != "":
 			c := command.Quarantine(f.target().Shown(s.View))

@@ -20,6 +20,10 @@ const maxCauses = 8
 type lapse struct {
 	since  time.Time // when its subject was first seen to run with it; zero while that does not run
 	causes []cause   // oldest first
+
+	enforced   *policy.Set // before the first cause, or when this daemon first saw the difference
+	wasUntried bool        // the field of the record at that time
+	compared   *policy.Set // the policies for which that field was last set
 }
 
 // add notes a cause. Beyond the limit, the last one stands for all others, and cannot be undone.
@@ -112,6 +116,11 @@ func (w *Watcher) follow(c change) {
 	c.before, c.after = withoutSwitch(c.before), withoutSwitch(c.after)
 	running := w.running(c.after, c.namespaces)
 
+	w.forgetChanges(c.at)
+	if !c.declared && len(w.recent) < maxQueued {
+		w.recent = append(w.recent, c)
+	}
+
 	// The stored state of a daemon that has just started may be older than the records, so it must not raise them.
 	if !w.checked.IsZero() {
 		w.observe(c.before, running, c.at)
@@ -142,9 +151,8 @@ func (w *Watcher) follow(c change) {
 		} else if l := w.lapseOf(sub); r.Parts&taken != 0 {
 			c.taken, c.from, w.lastCause = taken, workloads, c.at
 			l.add(c.cause)
-			if r.Rules == 0 {
-				r.Rules = r.rulesOf(c.before.Policies.Set, workloads)
-				w.put(sub, r)
+			if l.enforced == nil {
+				l.enforced, l.wasUntried = w.enforcedBefore(c, sub, workloads), r.Untried
 			}
 			if l.since.IsZero() && len(running[sub]) > 0 {
 				l.since = c.at
@@ -228,7 +236,7 @@ func (w *Watcher) isOpenElsewhere(s *state.State, sub subject) bool {
 
 // describe returns the record of a service that lacks nothing.
 func (w *Watcher) describe(s *state.State, workloads []*identity.Workload, r record, active parts) record {
-	r.Parts, r.Missing, r.Rules = active, 0, 0
+	r.Parts, r.Missing, r.Untried = active, 0, false
 	r.Policies, r.ModeFrom, r.Labels = nil, "", nil
 	if active != 0 {
 		r.Policies = providers(s.Policies.Set, workloads)
@@ -250,7 +258,7 @@ func (w *Watcher) raise(sub subject, r record, now time.Time) {
 		delete(w.lapses, sub)
 	}
 	isSame := r.Parts == old.Parts && r.ModeFrom == old.ModeFrom && r.Stray == old.Stray && r.Until.Equal(old.Until) &&
-		r.Missing == old.Missing && r.Rules == old.Rules && slices.Equal(r.Policies, old.Policies)
+		r.Missing == old.Missing && r.Untried == old.Untried && slices.Equal(r.Policies, old.Policies)
 	hasSameWorkloads := maps.Equal(r.Labels, old.Labels) && maps.EqualFunc(r.Controllers, old.Controllers, controllerRecord.equal)
 	if !known || !isSame || recovers {
 		r.Since = now

@@ -12,7 +12,6 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/model/policyhistory"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
-	"github.com/bulkhead-firewall/bulkhead/internal/rules/policytext"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/advice"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/policy"
@@ -36,10 +35,14 @@ func (w *Watcher) undoing(ctx context.Context, l loss) []advice.Advice {
 	var undone, settled edits // the edits that the advice reverts, and those that must stay or need no undo
 	var permissions, causes []advice.Advice
 	later := newRewind(l.state.Policies.Set)
+	first := map[api.PolicyName]string{} // the policies that other tools have edited, as they were before
 	for _, c := range w.changesOf(ctx, l) {
 		// A policy that only allows may be deleted shortly before the one that isolates. Without it, calls would break.
 		if c.time.Before(began.Add(-sameCause)) {
 			break
+		}
+		for _, e := range c.byTools.policies {
+			first[e.PolicyName] = e.Before
 		}
 		settled.add(c.byCommands)
 		later.keep(c.byCommands)
@@ -48,9 +51,6 @@ func (w *Watcher) undoing(ctx context.Context, l loss) []advice.Advice {
 		part, namespaces, others := l.split(inEffect)
 		if slices.ContainsFunc(part.writes(), later.losesReplacement) {
 			return nil // the policy could return only after that undo, and its calls would be blocked until then
-		}
-		if l.enforcesUntried(inEffect, part, undone) {
-			return nil
 		}
 		_, open := part.where(func(_ int, w write) bool { return later.isReplaced(w) })
 		if len(open.policies)+len(open.modes) == 0 {
@@ -84,32 +84,10 @@ func (w *Watcher) undoing(ctx context.Context, l loss) []advice.Advice {
 	if slices.ContainsFunc(l.findings, func(f finding) bool { return !f.isCausedBy(undone) || slices.ContainsFunc(f.causes, remains) }) {
 		return nil
 	}
-	return append(permissions, causes...)
-}
-
-// enforcesUntried reports whether a change has edited the rules of a service after that had lost its mode, and the advice
-// keeps the edit. part has the edits that the advice reverts, and undone has those of the later changes.
-func (l loss) enforcesUntried(c, part, undone edits) bool {
-	for _, e := range c.policies {
-		before := setOf(api.PolicyText{PolicyName: e.PolicyName}, e.Before)
-		key := policy.Key(e.PolicyName)
-		old, current := before.Find(key), l.state.Policies.Set.Find(key)
-		hasSameRules := old != nil && current != nil && policytext.SameRules(old, current)
-		if hasSameRules || slices.Contains(part.policies, e) {
-			continue
-		}
-
-		applies := func(x *identity.Workload) bool {
-			return len(before.Applying(x)) > 0 || slices.Contains(l.state.Policies.Set.Applying(x), current)
-		}
-		for _, f := range l.findings {
-			wasUnenforced := f.now.mode != policy.Enforce && !f.isCausedBy(undone)
-			if wasUnenforced && f.hasOtherRules && slices.ContainsFunc(f.workloads, applies) {
-				return true
-			}
-		}
+	if w.enforcesUntried(l, first, later.values) {
+		return nil
 	}
-	return false
+	return append(permissions, causes...)
 }
 
 // attributed is a change of objects. The undo of its number reverts only the edits of other tools.

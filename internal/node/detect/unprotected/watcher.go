@@ -10,6 +10,7 @@
 //   - journal.go recognizes the commands of the kubectl plugin, which reach a daemon like the writes of any other tool;
 //   - findings.go decides which differences are reported, episodes.go groups them into alerts, and text.go words those;
 //   - undo.go finds the changes whose undo restores a loss, and rewind.go decides whether they can still be undone;
+//   - untried.go keeps the advice from enforcing policies that were edited with the loss, or after it;
 //   - relabel.go finds the commands that restore the labels of pods, and reads.go keeps what both have read.
 package unprotected
 
@@ -64,6 +65,7 @@ type Watcher struct {
 	reads   reads
 
 	lastCause time.Time // of any lapse
+	recent    []change  // of other tools, within sameCause; oldest first
 
 	warnings int // the number of those in status
 }
@@ -204,6 +206,7 @@ func (w *Watcher) Run(ctx context.Context) error {
 // Check compares the current state with the records once, and raises and closes alerts.
 func (w *Watcher) Check(ctx context.Context) {
 	s, watches := w.followQueue()
+	w.forgetChanges(w.env.Now())
 	isCurrent := w.env.Config.Kubernetes == nil || w.hooks.Synced() && !s.View.Partial
 	isUnchanged := s == w.settled && w.env.Now().Before(w.checked.Add(recheckEvery))
 	if !watches || !isCurrent || s.Emergency() || isUnchanged { // the switch has its own alert

@@ -1,0 +1,119 @@
+package unprotected
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/rules/effect"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// Policies that were edited with a loss, or after it, have never been enforced. If they allow less than before, advice that
+// restores the protection must not enforce them, because calls that worked until the loss would fail.
+
+// enforcedBefore returns the policies that were enforced for a subject before a change. The recent changes count as a part of
+// that one, because the writes of a commit arrive in any order.
+func (w *Watcher) enforcedBefore(c change, sub subject, workloads []*identity.Workload) *policy.Set {
+	wasProtected := func(earlier change) bool { return protectionOf(earlier.before, sub, workloads).active() != 0 }
+	if i := slices.IndexFunc(w.recent, wasProtected); i >= 0 {
+		c = w.recent[i]
+	}
+	return c.before.Policies.Set
+}
+
+// forgetChanges drops the changes that are no longer recent, and so releases their states.
+func (w *Watcher) forgetChanges(now time.Time) {
+	w.recent = slices.DeleteFunc(w.recent, func(c change) bool { return now.Sub(c.at) >= sameCause })
+}
+
+// noteUntried records whether the current policies of a finding allow less than those that were last enforced.
+func (w *Watcher) noteUntried(f finding, current *comparison) {
+	l, r := w.lapseOf(f.subject), w.records[f.subject]
+	if l.enforced == nil { // this daemon has not seen a cause, but an earlier one may have
+		l.enforced, l.wasUntried = current.set, r.Untried
+	}
+	if l.compared == current.set || f.quarantine != "" {
+		return
+	}
+
+	l.compared = current.set
+	if untried := l.wasUntried || current.allowsLess(l.enforced, f); untried != r.Untried {
+		r.Untried = untried
+		w.put(f.subject, r)
+	}
+}
+
+// enforcesUntried reports whether some undos would block a call that the policies allowed before a loss. first has the policies
+// that other tools have edited, as they were then, so that the user's own commands do not count. last has them after the undos.
+func (w *Watcher) enforcesUntried(l loss, first, last map[api.PolicyName]string) bool {
+	names := slices.Collect(maps.Keys(first))
+	before, after := l.setWith(names, first), l.setWith(names, last)
+	if before == nil || after == nil {
+		return true
+	}
+	if !slices.ContainsFunc(names, func(name api.PolicyName) bool { return first[name] != last[name] }) {
+		return false
+	}
+
+	restored := &comparison{view: l.state.View, set: after}
+	return slices.ContainsFunc(l.findings, func(f finding) bool {
+		return restored.allowsLess(before, f) && restored.allowsLess(w.lapseOf(f.subject).enforced, f)
+	})
+}
+
+// setWith returns the current policies with other versions of some, or nil if they are invalid.
+func (l loss) setWith(names []api.PolicyName, texts map[api.PolicyName]string) *policy.Set {
+	var keys []policy.Key
+	var versions []policy.Policy
+	for _, name := range names {
+		keys = append(keys, policy.Key(name))
+		for _, p := range setOf(api.PolicyText{PolicyName: name}, texts[name]).Policies() {
+			versions = append(versions, *p)
+		}
+	}
+	set, err := l.state.Policies.Set.Without(keys...).With(versions...)
+	if err != nil {
+		return nil
+	}
+	return set
+}
+
+// comparison compares a set of policies with earlier ones.
+type comparison struct {
+	view      *identity.View
+	set       *policy.Set
+	universes map[*policy.Set]*effect.Universe // by the earlier set; they are costly, and rarely needed
+}
+
+// allowsLess reports whether the set takes a permission from the workloads of a finding, in a part that is not enforced now.
+func (c *comparison) allowsLess(earlier *policy.Set, f finding) bool {
+	if !slices.ContainsFunc(f.workloads, func(x *identity.Workload) bool { return !earlier.SameFor(c.set, x) }) {
+		return false
+	}
+	if c.universes == nil {
+		c.universes = map[*policy.Set]*effect.Universe{}
+	}
+	if c.universes[earlier] == nil {
+		c.universes[earlier] = effect.NewUniverse(c.view, earlier, c.set)
+	}
+
+	u, before, after := c.universes[earlier], effect.Permanent(earlier), effect.Permanent(c.set)
+	isLost := func(p parts) bool { return f.now.mode != policy.Enforce || f.lost&p != 0 }
+	takesCalls := func(x effect.Change) bool { return len(x.Lost) > 0 }
+	takesLookups := func(x effect.LookupChange) bool { return !x.Gained }
+	for _, x := range f.workloads {
+		pod := u.Include(x)
+		for d, side := range sides {
+			if isLost(side.isolated|side.pods|side.world) && slices.ContainsFunc(u.ChangesAt(pod, d, before, after), takesCalls) {
+				return true
+			}
+		}
+		if isLost(lookups) && slices.ContainsFunc(u.LookupChanges(pod, before, after), takesLookups) {
+			return true
+		}
+	}
+	return false
+}

@@ -1,0 +1,92 @@
+package unprotected_test
+
+import (
+	"strings"
+	"testing"
+	"time"
+)
+
+// Only the policies that were last enforced are known to allow the calls of a service.
+func TestAdviceEnforcesNoUntriedRules(t *testing.T) {
+	const (
+		allowAPI = "podSelector: {matchLabels: {app: db}}, isolate: false, ingress: [{from: [{podSelector: {matchLabels: {app: api}}}]}]"
+		closeOut = "podSelector: {}, policyTypes: [Egress]"
+		tryFirst = "try them first: bulkhead protect shop/db;"
+		setMode  = "restore it: bulkhead mode shop/db enforce;"
+	)
+	alert := map[string]string{"": "alert"}
+	for name, tt := range map[string]struct {
+		happen func(*rig)
+		want   string
+	}{
+		"a written mode":       {func(r *rig) { r.label("shop", alert) }, setMode},
+		"with a deleted rule":  {func(r *rig) { r.label("shop", alert); r.object("shop/allow", "") }, tryFirst},
+		"with a new isolation": {func(r *rig) { r.label("shop", alert); r.object("shop/out", closeOut) }, tryFirst},
+		"with a renamed policy": {func(r *rig) {
+			r.label("shop", alert)
+			r.objects(map[string]string{"shop/allow": "", "shop/api": allowAPI})
+		}, setMode},
+		"the rule returns": {func(r *rig) {
+			r.label("shop", alert)
+			r.object("shop/allow", "")
+			r.expect(tryFirst)
+			r.object("shop/allow", allowAPI)
+		}, setMode},
+		"an isolation follows a removed label": {func(r *rig) {
+			r.label("shop", nil)
+			r.expect("bulkhead undo")
+			r.object("shop/out", closeOut)
+		}, tryFirst},
+		"the isolation arrives first": {func(r *rig) { r.object("shop/out", closeOut); r.label("shop", alert) }, tryFirst},
+		"the isolation precedes a removed label": {func(r *rig) {
+			r.object("shop/out", closeOut)
+			r.pass(5 * time.Second)
+			r.label("shop", nil)
+		}, tryFirst},
+		"the isolation has been enforced": {func(r *rig) { r.object("shop/out", closeOut); r.expect(); r.label("shop", alert) }, setMode},
+		"the loss began during a restart": {func(r *rig) {
+			r.stop()
+			r.label("shop", alert)
+			r.start()
+			r.expect(setMode)
+			r.object("shop/out", closeOut)
+		}, tryFirst},
+		"a permission follows a removed label": {func(r *rig) {
+			r.label("shop", nil)
+			r.pass(time.Minute)
+			r.object("shop/more", strings.Replace(allowAPI, "app: api", "app: web", 1))
+		}, "restore it: bulkhead undo 2;"},
+		"an isolation lies between two losses": {func(r *rig) {
+			r.label("shop", nil)
+			r.pass(time.Minute)
+			r.object("shop/out", closeOut)
+			r.pass(time.Minute)
+			r.object("shop/closed", "")
+		}, "bulkhead protect shop/db;"},
+		"a permission is replaced while nothing isolates": {func(r *rig) {
+			r.object("shop/closed", "")
+			r.pass(time.Minute)
+			r.object("shop/allow", strings.Replace(allowAPI, "app: api", "app: web", 1))
+		}, "bulkhead protect shop/db;"},
+		"a restart ends the undo": {func(r *rig) {
+			r.label("shop", nil)
+			r.object("shop/allow", "")
+			r.expect("bulkhead undo")
+			r.stop()
+			r.restartHistory()
+			r.start()
+		}, tryFirst},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newRig(t, inKubernetes)
+			r.run("shop/db")
+			r.object("shop/closed", "podSelector: {}, policyTypes: [Ingress]")
+			r.object("shop/allow", allowAPI)
+			r.label("shop", enforce)
+			r.expect()
+
+			tt.happen(r)
+			r.expect(tt.want)
+		})
+	}
+}
