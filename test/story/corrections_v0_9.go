@@ -494,6 +494,17 @@ var correctionsOfV09 = []*correction{
 		},
 	},
 	{
+		since: "v0.9.0", commands: "`protect`, `exposure`, `mode`, previews",
+		result: "A team's commands include the running services that have no recorded call, and each has a ServiceGraph. " +
+			"`protect` used to report success while such a service was open.",
+		leaves: otherVerdicts,
+		explains: func(d difference) bool {
+			return d.current.command != nil && d.previous.command != nil && slices.ContainsFunc(d.silent, func(id string) bool {
+				return mentions(d.current.stdout, id) && !mentions(d.previous.stdout, id)
+			})
+		},
+	},
+	{
 		since: "v0.9.0", commands: "`protect`",
 		result: "For a team, as for an administrator, a service waits if a list of its namespace would begin to block a recorded lookup. " +
 			"Allow or deny that lookup.",

@@ -17,6 +17,8 @@ type outcome struct {
 
 	alerts []listedAlert // of the daemon, after a step with a command
 	pods   []string      // the names of those that run
+
+	silent []string // for a team, the running services of which no call has passed
 }
 
 // The subjects of the differences that are not about a JSON value.
@@ -43,6 +45,7 @@ type difference struct {
 
 	previousAlerts, currentAlerts []listedAlert // those of the outcomes
 	pods                          []string      // that run in this release
+	silent                        []string      // see [outcome]
 	heirs                         []string      // the services that have got the address of a deleted node
 
 	subject   string // one of the constants, or the path of a JSON value, such as ".steps[].action"
@@ -169,6 +172,7 @@ func (d difference) continues(former difference) bool {
 // differencesOf compares the outcomes of one step.
 func differencesOf(number int, previous, current outcome, heirs []string) (out []difference) {
 	d := difference{number: number, step: previous.step, previousAlerts: previous.alerts, currentAlerts: current.alerts, pods: current.pods, heirs: heirs}
+	d.silent = current.silent
 	add := func(subject, about string, want, got any) {
 		d.subject, d.about, d.want, d.got = subject, about, want, got
 		out = append(out, d)

@@ -83,6 +83,10 @@ func (p *player) outcomeOf(step string, turns, commands int) outcome {
 		o.alerts = p.terminal.listedAlerts()
 	}
 	for _, s := range p.running() {
+		hasCalls := slices.ContainsFunc(sortedCalls(p.everPassed), func(x call) bool { return x.touches(s.id) })
+		if p.team && len(s.pods) > 0 && !hasCalls {
+			o.silent = append(o.silent, s.id)
+		}
 		for _, pod := range s.pods {
 			o.pods = append(o.pods, pod.name)
 		}

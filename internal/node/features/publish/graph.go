@@ -118,7 +118,7 @@ func (s *snapshot) assemble(svc identity.Service, edges []*edge) *servicegraph.G
 	return g
 }
 
-// addTracks adds the other release tracks of a service. An idle one needs a policy but has no object of its own.
+// addTracks adds the other release tracks of a service. An idle one needs a policy, and may have no object yet.
 func (p *parts) addTracks(svc identity.Service) {
 	track := p.profiles[svc].Track
 	if len(track) == 0 {

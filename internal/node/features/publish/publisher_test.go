@@ -12,6 +12,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -31,7 +32,7 @@ func (c *cluster) expectWrites(want ...string) {
 func TestWritesFollowChanges(t *testing.T) {
 	c := newCluster(t)
 	c.runShop()
-	c.expectWrites("api-blue", "db", "web")
+	c.expectWrites("api-blue", "api-green", "db", "web")
 	c.advance(2 * time.Hour) // includes a reload
 	c.expectWrites()
 
@@ -49,6 +50,7 @@ func TestWritesFollowChanges(t *testing.T) {
 	c.expectWrites("api-blue", "db", "web") // verdicts
 
 	c.advance(time.Second)
+	c.Index.Withdraw("shop/db", identity.SourceCNI)
 	_, err := c.Observer.ForgetEdges(t.Context(), api.ForgetRequest{Service: "shop/db"})
 	c.check(err)
 	c.expectWrites("api-blue", "db", "web")
@@ -58,7 +60,7 @@ func TestWritesFollowChanges(t *testing.T) {
 
 	c.server.Apply(t, `{"kind": "Namespace", "metadata": {"name": "shop", "uid": "created again"}}`)
 	c.await(func() bool { return c.Kubernetes.Namespaces()["shop"] == "created again" })
-	c.expectWrites("api-blue", "web")
+	c.expectWrites("api-blue", "api-green", "web")
 }
 
 func TestRoundAtRestComputesNothing(t *testing.T) {
@@ -112,6 +114,7 @@ func TestRestoreAfterLosingAllNodes(t *testing.T) {
 	}
 	c.pod("shop/db")
 	c.pod("shop/api-blue", "app=api", "track=blue")
+	c.pod("shop/api-green", "app=api", "track=green")
 	c.connect("shop/api-blue", "shop/db", 5432, policy.Allow) // seen again before the restore
 	c.server.Apply(t, `{"kind": "ServiceGraph", "metadata": {"namespace": "shop", "name": "damaged"}, "graph": {"edges": 1}}`)
 	c.publish()

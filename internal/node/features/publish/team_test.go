@@ -67,6 +67,18 @@ func TestTeamSeesItsPartOfTheGraph(t *testing.T) {
 	}
 }
 
+func TestTeamSeesIdleServices(t *testing.T) {
+	c := newCluster(t)
+	c.runShop()
+	c.pod("shop/idle")
+	c.publish()
+	modes, err := c.team("shop").Modes(t.Context())
+	c.check(err)
+	if !slices.ContainsFunc(modes, func(m api.ServiceMode) bool { return m.Service == "shop/idle" && m.Workloads == 1 }) {
+		t.Errorf("got %+v, want the service without calls", modes)
+	}
+}
+
 func TestTeamGeneratesTheSamePolicies(t *testing.T) {
 	c := newCluster(t)
 	c.runShop()

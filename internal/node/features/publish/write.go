@@ -56,11 +56,9 @@ func (c *change) isDeletion() bool { return c.service == (identity.Service{}) }
 func (p *Publisher) changes(s *snapshot) (out []*change, deferred bool) {
 	namespaces := p.Kubernetes.Namespaces()
 	wanted := map[objectKey]bool{}
-	// A team must be able to admit a route before its backend gets the first call.
-	needsObject := func(e *edge) bool { return e.declared == "" || len(s.routed[e.Key]) > 0 }
-	for svc, edges := range s.edges {
+	for svc := range s.published() {
 		uid, exists := namespaces[svc.Namespace]
-		if !exists || !slices.ContainsFunc(edges, needsObject) {
+		if !exists {
 			continue
 		}
 		c := &change{key: objectKey{svc.Namespace, servicegraph.ObjectName(svc.Name)}, service: svc, namespaceUID: uid}
@@ -88,6 +86,24 @@ func (p *Publisher) changes(s *snapshot) (out []*change, deferred bool) {
 	}
 	sortChanges(out)
 	return out, deferred
+}
+
+// published returns the services that get an object. A team must be able to admit a route before its backend gets the first
+// call, and must not be told that all of its services are protected while an idle one is not.
+func (s *snapshot) published() map[identity.Service]bool {
+	out := map[identity.Service]bool{}
+	needsObject := func(e *edge) bool { return e.declared == "" || len(s.routed[e.Key]) > 0 }
+	for svc, edges := range s.edges {
+		if slices.ContainsFunc(edges, needsObject) {
+			out[svc] = true
+		}
+	}
+	for svc, members := range s.members {
+		if slices.ContainsFunc(members, func(w *identity.Workload) bool { return !w.HostNetwork }) {
+			out[svc] = true
+		}
+	}
+	return out
 }
 
 // sortChanges puts urgent changes first, and among them the oldest objects. Namespaces take turns, so that a busy one
