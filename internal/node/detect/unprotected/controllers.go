@@ -2,6 +2,8 @@ package unprotected
 
 import (
 	"cmp"
+	"fmt"
+	"hash/crc32"
 	"maps"
 	"time"
 
@@ -38,10 +40,13 @@ func (c controllerRecord) isExpired(now time.Time) bool {
 // controllerName names what replaces a workload by an equal one. That is usually its controller, whose new template ends the old
 // one. But the pods of a StatefulSet can have different roles, and an Argo Rollout keeps two templates.
 func controllerName(x *identity.Workload) string {
+	name := cmp.Or(naming.OwnerFromLabels(x.Name, x.Labels), x.Name)
 	if restart.ControllerKind(x.Labels) == "statefulset" {
-		return x.Name
+		role := maps.Clone(x.Labels)
+		maps.DeleteFunc(role, func(key, _ string) bool { return naming.PerWorkload[key] || naming.IsPlacement(key) })
+		return fmt.Sprintf("%s %x", name, crc32.ChecksumIEEE(fmt.Append(nil, role)))
 	}
-	return cmp.Or(naming.OwnerFromLabels(x.Name, x.Labels), x.Name) + x.Labels["rollouts-pod-template-hash"]
+	return name + x.Labels["rollouts-pod-template-hash"]
 }
 
 // partsByController returns the active parts of some workloads for each controller.

@@ -93,17 +93,20 @@ func TestStricterCanaryRunsAlone(t *testing.T) {
 }
 
 func TestOneControllerHasPodsThatDiffer(t *testing.T) {
-	for kind, identify := range map[string]func(w *identity.Workload, n string){
-		"a StatefulSet": func(w *identity.Workload, n string) {
+	for kind, tt := range map[string]struct {
+		next     string // the number of the weaker pod that returns
+		identify func(w *identity.Workload, n string)
+	}{
+		"a StatefulSet, whose roles move": {"2", func(w *identity.Workload, n string) {
 			w.Name, w.Labels["statefulset.kubernetes.io/pod-name"] = "web-"+n, "web-"+n
-		},
-		"an Argo Rollout": func(w *identity.Workload, n string) {
+		}},
+		"an Argo Rollout": {"1", func(w *identity.Workload, n string) {
 			w.Name, w.Labels["rollouts-pod-template-hash"] = "web-"+n+"-"+w.ID, n
-		},
+		}},
 	} {
 		t.Run(kind, func(t *testing.T) {
 			number := func(n string) func(*identity.Workload) {
-				return func(w *identity.Workload) { delete(w.Labels, "pod-template-hash"); identify(w, n) }
+				return func(w *identity.Workload) { delete(w.Labels, "pod-template-hash"); tt.identify(w, n) }
 			}
 			r := newRig(t, inKubernetes)
 			r.runWeb("canary", "canary", identity.ByOwner, number("0"))
@@ -115,7 +118,7 @@ func TestOneControllerHasPodsThatDiffer(t *testing.T) {
 
 			r.end("stable")
 			r.pass(10 * time.Second)
-			r.runWeb("next", "stable", identity.ByOwner, number("1"))
+			r.runWeb("next", "stable", identity.ByOwner, number(tt.next))
 			r.expect()
 		})
 	}

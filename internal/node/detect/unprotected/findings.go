@@ -71,7 +71,7 @@ func (w *Watcher) findings(ctx context.Context, s *state.State, running members)
 		runs := len(running[sub]) > 0
 		if !runs && r.Alert.Kind != kindLost {
 			if l := w.lapses[sub]; l != nil {
-				l.since = time.Time{}
+				l.pause(now)
 			}
 			continue
 		}

@@ -22,6 +22,7 @@ type reads struct {
 	history     *api.ObjectHistory        // nil after any change
 	controllers map[string]controllers    // by namespace
 	managers    map[api.PolicyEdit]string // empty after any change
+	untried     map[string]bool           // the results of enforcesUntried, by services and undos; likewise
 }
 
 // controllers are those of a namespace.
@@ -33,6 +34,7 @@ type controllers struct {
 func (r *reads) expire(now time.Time) {
 	if !now.Before(r.until) {
 		*r = reads{until: now.Add(rereadEvery), controllers: map[string]controllers{}, managers: map[api.PolicyEdit]string{}}
+		r.untried = map[string]bool{}
 	}
 }
 

@@ -78,7 +78,7 @@ type relabeler struct {
 // needsMode reports whether the service may still lack its mode afterwards.
 func (l relabeler) advise(ctx context.Context, f finding) (list []advice.Advice, needsMode bool) {
 	r := l.records[f.subject]
-	if len(r.Labels) == 0 {
+	if len(r.Labels) == 0 || r.Untried {
 		return nil, false
 	}
 	protectionOfPod := func(x *identity.Workload) protection {

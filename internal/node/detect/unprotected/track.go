@@ -34,6 +34,14 @@ func (l *lapse) add(c cause) {
 	l.causes = append(l.causes, c)
 }
 
+// pause notes that its subject does not run.
+func (l *lapse) pause(now time.Time) {
+	l.since, l.compared = time.Time{}, nil
+	if len(l.causes) == 0 || now.Sub(l.causes[0].at) > keepEnforced {
+		l.enforced = nil
+	}
+}
+
 // causesOf returns when some parts were lost, and the causes. It omits those whose loss was declared or has ended.
 func (l *lapse) causesOf(lost parts) (began time.Time, causes []cause) {
 	causes = slices.DeleteFunc(slices.Clone(l.causes), func(c cause) bool { return c.taken&lost == 0 })
@@ -116,9 +124,9 @@ func (w *Watcher) follow(c change) {
 	c.before, c.after = withoutSwitch(c.before), withoutSwitch(c.after)
 	running := w.running(c.after, c.namespaces)
 
-	w.forgetChanges(c.at)
-	if !c.declared && len(w.recent) < maxQueued {
-		w.recent = append(w.recent, c)
+	current := &comparison{view: c.after.View, set: c.after.Policies.Set}
+	if !c.declared {
+		w.rememberChange(c)
 	}
 
 	// The stored state of a daemon that has just started may be older than the records, so it must not raise them.
@@ -157,6 +165,11 @@ func (w *Watcher) follow(c change) {
 			if l.since.IsZero() && len(running[sub]) > 0 {
 				l.since = c.at
 			}
+		}
+
+		// No check looks at a job until it runs again, and another daemon may watch by then.
+		if l := w.lapses[sub]; l != nil && l.enforced != nil && len(running[sub]) == 0 && after.written != 0 {
+			w.noteUntried(finding{subject: sub, workloads: workloads, now: after, lost: r.Parts &^ after.active()}, current)
 		}
 	}
 }

@@ -3,6 +3,7 @@ package unprotected
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"maps"
 	"slices"
 	"time"
@@ -84,10 +85,16 @@ func (w *Watcher) undoing(ctx context.Context, l loss) []advice.Advice {
 	if slices.ContainsFunc(l.findings, func(f finding) bool { return !f.isCausedBy(undone) || slices.ContainsFunc(f.causes, remains) }) {
 		return nil
 	}
-	if w.enforcesUntried(l, first, later.values) {
+
+	list := append(permissions, causes...)
+	key := fmt.Sprint(storedNames(l.findings), list)
+	if _, isKnown := w.reads.untried[key]; !isKnown {
+		w.reads.untried[key] = w.enforcesUntried(l, first, later.values)
+	}
+	if w.reads.untried[key] {
 		return nil
 	}
-	return append(permissions, causes...)
+	return list
 }
 
 // attributed is a change of objects. The undo of its number reverts only the edits of other tools.

@@ -14,6 +14,9 @@ import (
 // Policies that were edited with a loss, or after it, have never been enforced. If they allow less than before, advice that
 // restores the protection must not enforce them, because calls that worked until the loss would fail.
 
+// keepEnforced is how long the last enforced policies of a stopped service are kept. Most such services have been deleted.
+const keepEnforced = 24 * time.Hour
+
 // enforcedBefore returns the policies that were enforced for a subject before a change. The recent changes count as a part of
 // that one, because the writes of a commit arrive in any order.
 func (w *Watcher) enforcedBefore(c change, sub subject, workloads []*identity.Workload) *policy.Set {
@@ -22,6 +25,16 @@ func (w *Watcher) enforcedBefore(c change, sub subject, workloads []*identity.Wo
 		c = w.recent[i]
 	}
 	return c.before.Policies.Set
+}
+
+// rememberChange adds a change of another tool to the recent ones. Beyond the limit, the last one stands for the later ones.
+func (w *Watcher) rememberChange(c change) {
+	w.forgetChanges(c.at)
+	if len(w.recent) == maxQueued {
+		w.recent[maxQueued-1].at = c.at
+	} else {
+		w.recent = append(w.recent, c)
+	}
 }
 
 // forgetChanges drops the changes that are no longer recent, and so releases their states.
@@ -39,8 +52,15 @@ func (w *Watcher) noteUntried(f finding, current *comparison) {
 		return
 	}
 
+	// The advice may restore the labels too. Nothing is enforced now for pods with those.
+	relabeled := finding{now: protection{mode: policy.Learn}}
+	for _, x := range f.workloads {
+		if then := r.labeled(x); !then.SameLabels(x) {
+			relabeled.workloads = append(relabeled.workloads, then)
+		}
+	}
 	l.compared = current.set
-	if untried := l.wasUntried || current.allowsLess(l.enforced, f); untried != r.Untried {
+	if untried := l.wasUntried || current.allowsLess(l.enforced, f) || current.allowsLess(l.enforced, relabeled); untried != r.Untried {
 		r.Untried = untried
 		w.put(f.subject, r)
 	}
@@ -90,30 +110,36 @@ type comparison struct {
 
 // allowsLess reports whether the set takes a permission from the workloads of a finding, in a part that is not enforced now.
 func (c *comparison) allowsLess(earlier *policy.Set, f finding) bool {
-	if !slices.ContainsFunc(f.workloads, func(x *identity.Workload) bool { return !earlier.SameFor(c.set, x) }) {
-		return false
+	before, after := effect.Permanent(earlier), effect.Permanent(c.set)
+	isLost := func(p parts) bool { return f.now.mode != policy.Enforce || f.lost&p != 0 }
+	takesCalls := func(x effect.Change) bool { return len(x.Lost) > 0 }
+	takesLookups := func(x effect.LookupChange) bool { return !x.Gained }
+
+	for _, x := range f.workloads {
+		changes := effect.CompareLookups(before.LookupsIn(c.view, x), after.LookupsIn(c.view, x))
+		if isLost(lookups) && slices.ContainsFunc(changes, takesLookups) {
+			return true
+		}
+		if earlier.SameFor(c.set, x) {
+			continue
+		}
+
+		u := c.universeWith(earlier)
+		for d, side := range sides {
+			if isLost(side.isolated|side.pods|side.world) && slices.ContainsFunc(u.ChangesAt(u.Include(x), d, before, after), takesCalls) {
+				return true
+			}
+		}
 	}
+	return false
+}
+
+func (c *comparison) universeWith(earlier *policy.Set) *effect.Universe {
 	if c.universes == nil {
 		c.universes = map[*policy.Set]*effect.Universe{}
 	}
 	if c.universes[earlier] == nil {
 		c.universes[earlier] = effect.NewUniverse(c.view, earlier, c.set)
 	}
-
-	u, before, after := c.universes[earlier], effect.Permanent(earlier), effect.Permanent(c.set)
-	isLost := func(p parts) bool { return f.now.mode != policy.Enforce || f.lost&p != 0 }
-	takesCalls := func(x effect.Change) bool { return len(x.Lost) > 0 }
-	takesLookups := func(x effect.LookupChange) bool { return !x.Gained }
-	for _, x := range f.workloads {
-		pod := u.Include(x)
-		for d, side := range sides {
-			if isLost(side.isolated|side.pods|side.world) && slices.ContainsFunc(u.ChangesAt(pod, d, before, after), takesCalls) {
-				return true
-			}
-		}
-		if isLost(lookups) && slices.ContainsFunc(u.LookupChanges(pod, before, after), takesLookups) {
-			return true
-		}
-	}
-	return false
+	return c.universes[earlier]
 }

@@ -1,9 +1,12 @@
 package unprotected_test
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/identity"
 )
 
 // Only the policies that were last enforced are known to allow the calls of a service.
@@ -68,6 +71,29 @@ func TestAdviceEnforcesNoUntriedRules(t *testing.T) {
 			r.pass(time.Minute)
 			r.object("shop/allow", strings.Replace(allowAPI, "app: api", "app: web", 1))
 		}, "bulkhead protect shop/db;"},
+		"with a new list of lookups": {func(r *rig) {
+			r.label("shop", alert)
+			r.object("shop/list", "podSelector: {}, isolate: false, lookups: {names: [pay.example]}")
+		}, tryFirst},
+		"a job has no pod until after a restart": {func(r *rig) {
+			r.end("shop/db")
+			r.label("shop", alert)
+			r.object("shop/allow", "")
+			r.expect()
+			r.stop()
+			r.start()
+			r.run("shop/db")
+		}, tryFirst},
+		"other writes come first": {func(r *rig) {
+			for i := range 70 {
+				r.object(fmt.Sprint("other/p", i), closeOut)
+				r.watcher.Check(r.t.Context())
+			}
+			r.pass(10 * time.Second)
+			r.object("shop/out", closeOut)
+			r.pass(10 * time.Second)
+			r.label("shop", alert)
+		}, tryFirst},
 		"a restart ends the undo": {func(r *rig) {
 			r.label("shop", nil)
 			r.object("shop/allow", "")
@@ -89,4 +115,12 @@ func TestAdviceEnforcesNoUntriedRules(t *testing.T) {
 			r.expect(tt.want)
 		})
 	}
+}
+
+func TestLabelsAreNotRestoredForUntriedRules(t *testing.T) {
+	r := newDeployment(t)
+	r.rollOut(identity.Labels{"app": "typo"})
+	r.expect("kubectl -n shop patch")
+	r.object("shop/out", "podSelector: {matchLabels: {app: db}}, policyTypes: [Egress]")
+	r.expect("bulkhead protect shop/db;")
 }

@@ -239,6 +239,7 @@ func (w *Watcher) followQueue() (s *state.State, watches bool) {
 	if len(queue) > 0 {
 		w.reads.history = nil
 		clear(w.reads.managers)
+		clear(w.reads.untried)
 	}
 	if !w.load(s) {
 		return s, false
