@@ -50,7 +50,7 @@ func (g *Graphs) Preview(ctx context.Context, r api.ApplyRequest) (api.Preview, 
 	impact.Mark(&out, r, n.view)
 	out.Order, out.Transient = sequence.Of(&p, n.view)
 	out.Risks = append(out.Risks, n.disagreements()...)
-	if len(n.own()) == 0 && impact.CanDeny(&p) { // without graphs, the mode is unknown
+	if len(n.published) == 0 && impact.CanDeny(&p) { // the mode of a stopped service without calls is unknown
 		out.Enforced = true
 	}
 	return out, nil

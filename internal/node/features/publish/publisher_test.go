@@ -63,6 +63,20 @@ func TestWritesFollowChanges(t *testing.T) {
 	c.expectWrites("api-blue", "api-green", "web")
 }
 
+func TestIdleServicesDelayNoCall(t *testing.T) {
+	c := newCluster(t)
+	c.runShop()
+	c.publish()
+	for i := range 120 {
+		c.pod(fmt.Sprint("shop/idle-", i))
+	}
+	c.connect("shop/web", "shop/db", 6000, policy.Allow)
+	c.publish()
+	if objects := c.objects("shop"); !strings.Contains(objects["web"], "6000") || len(objects) > 100 {
+		t.Errorf("got %d objects, want a part of them, with the new call in %s", len(objects), objects["web"])
+	}
+}
+
 func TestRoundAtRestComputesNothing(t *testing.T) {
 	c := newCluster(t)
 	c.Kubernetes.CatchUp(t.Context())

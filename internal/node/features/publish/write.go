@@ -16,6 +16,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
 	"github.com/bulkhead-firewall/bulkhead/internal/restclient"
 	"github.com/bulkhead-firewall/bulkhead/internal/servicegraph"
 )
@@ -46,6 +47,7 @@ type change struct {
 	since        time.Time // of the last write
 	turn         int       // among the changes of its namespace
 	urgent       bool      // it is more than a refresh
+	idle         bool      // it creates the object of a service without calls
 	done         bool
 }
 
@@ -67,6 +69,7 @@ func (p *Publisher) changes(s *snapshot) (out []*change, deferred bool) {
 		c.since = old.at
 		if old.namespaceUID != uid { // there is no object to compare with
 			c.urgent = true
+			c.idle = len(s.edges[svc]) == 0
 			out = append(out, c)
 			continue
 		}
@@ -106,28 +109,19 @@ func (s *snapshot) published() map[identity.Service]bool {
 	return out
 }
 
-// sortChanges puts urgent changes first, and among them the oldest objects. Namespaces take turns, so that a busy one
-// cannot delay the others.
+// sortChanges puts urgent changes first, and among them the oldest objects. New calls precede idle services. Namespaces take
+// turns, so that a busy one cannot delay the others.
 func sortChanges(list []*change) {
 	slices.SortFunc(list, func(a, b *change) int {
-		return cmp.Or(urgentFirst(a, b), a.since.Compare(b.since), strings.Compare(a.key.name, b.key.name))
+		return cmp.Or(ordered.CompareBool(b.urgent, a.urgent), ordered.CompareBool(a.idle, b.idle),
+			a.since.Compare(b.since), strings.Compare(a.key.name, b.key.name))
 	})
 	queued := map[string]int{}
 	for _, c := range list {
 		c.turn = queued[c.key.namespace]
 		queued[c.key.namespace]++
 	}
-	slices.SortStableFunc(list, func(a, b *change) int { return cmp.Or(urgentFirst(a, b), cmp.Compare(a.turn, b.turn)) })
-}
-
-func urgentFirst(a, b *change) int {
-	switch {
-	case a.urgent == b.urgent:
-		return 0
-	case a.urgent:
-		return -1
-	}
-	return 1
+	slices.SortStableFunc(list, func(a, b *change) int { return cmp.Or(ordered.CompareBool(b.urgent, a.urgent), cmp.Compare(a.turn, b.turn)) })
 }
 
 // write makes as many changes as the rate limits allow in one interval.
