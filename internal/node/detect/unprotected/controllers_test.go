@@ -118,7 +118,7 @@ func TestOneControllerHasPodsThatDiffer(t *testing.T) {
 
 			r.end("stable")
 			r.pass(10 * time.Second)
-			r.runWeb("next", "stable", identity.ByOwner, number(tt.next))
+			r.runWeb("next", "stable", identity.ByOwner, number(tt.next), labeled("version", "v2"))
 			r.expect()
 		})
 	}

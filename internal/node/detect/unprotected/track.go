@@ -160,7 +160,7 @@ func (w *Watcher) follow(c change) {
 			c.taken, c.from, w.lastCause = taken, workloads, c.at
 			l.add(c.cause)
 			if l.enforced == nil {
-				l.enforced, l.wasUntried = w.enforcedBefore(c, sub, workloads), r.Untried
+				l.enforced, l.wasUntried = w.enforcedBefore(sub, workloads, c.before.Policies.Set), r.Untried
 			}
 			if l.since.IsZero() && len(running[sub]) > 0 {
 				l.since = c.at

@@ -17,14 +17,15 @@ import (
 // keepEnforced is how long the last enforced policies of a stopped service are kept. Most such services have been deleted.
 const keepEnforced = 24 * time.Hour
 
-// enforcedBefore returns the policies that were enforced for a subject before a change. The recent changes count as a part of
-// that one, because the writes of a commit arrive in any order.
-func (w *Watcher) enforcedBefore(c change, sub subject, workloads []*identity.Workload) *policy.Set {
-	wasProtected := func(earlier change) bool { return protectionOf(earlier.before, sub, workloads).active() != 0 }
-	if i := slices.IndexFunc(w.recent, wasProtected); i >= 0 {
-		c = w.recent[i]
+// enforcedBefore returns the policies that were enforced for some workloads before a loss, or else last. The recent changes
+// count as a part of the loss, because the writes of a commit arrive in any order.
+func (w *Watcher) enforcedBefore(sub subject, workloads []*identity.Workload, last *policy.Set) *policy.Set {
+	for _, c := range w.recent {
+		if protectionOf(c.before, sub, workloads).active() != 0 {
+			return c.before.Policies.Set
+		}
 	}
-	return c.before.Policies.Set
+	return last
 }
 
 // rememberChange adds a change of another tool to the recent ones. Beyond the limit, the last one stands for the later ones.
@@ -45,20 +46,23 @@ func (w *Watcher) forgetChanges(now time.Time) {
 // noteUntried records whether the current policies of a finding allow less than those that were last enforced.
 func (w *Watcher) noteUntried(f finding, current *comparison) {
 	l, r := w.lapseOf(f.subject), w.records[f.subject]
-	if l.enforced == nil { // this daemon has not seen a cause, but an earlier one may have
-		l.enforced, l.wasUntried = current.set, r.Untried
-	}
 	if l.compared == current.set || f.quarantine != "" {
 		return
 	}
 
 	// The advice may restore the labels too. Nothing is enforced now for pods with those.
+	var recorded []*identity.Workload
 	relabeled := finding{now: protection{mode: policy.Learn}}
 	for _, x := range f.workloads {
-		if then := r.labeled(x); !then.SameLabels(x) {
+		then := r.labeled(x)
+		if recorded = append(recorded, then); !then.SameLabels(x) {
 			relabeled.workloads = append(relabeled.workloads, then)
 		}
 	}
+	if l.enforced == nil { // the labels have changed, or an earlier daemon has seen the cause
+		l.enforced, l.wasUntried = w.enforcedBefore(f.subject, recorded, current.set), r.Untried
+	}
+
 	l.compared = current.set
 	if untried := l.wasUntried || current.allowsLess(l.enforced, f) || current.allowsLess(l.enforced, relabeled); untried != r.Untried {
 		r.Untried = untried

@@ -118,9 +118,16 @@ func TestAdviceEnforcesNoUntriedRules(t *testing.T) {
 }
 
 func TestLabelsAreNotRestoredForUntriedRules(t *testing.T) {
-	r := newDeployment(t)
-	r.rollOut(identity.Labels{"app": "typo"})
-	r.expect("kubectl -n shop patch")
-	r.object("shop/out", "podSelector: {matchLabels: {app: db}}, policyTypes: [Egress]")
-	r.expect("bulkhead protect shop/db;")
+	isolate := func(r *rig) { r.object("shop/out", "podSelector: {matchLabels: {app: db}}, policyTypes: [Egress]") }
+	mislabel := func(r *rig) { r.rollOut(identity.Labels{"app": "typo"}) }
+	for name, happen := range map[string]func(*rig){
+		"with the loss":  func(r *rig) { isolate(r); r.pass(5 * time.Second); mislabel(r) },
+		"after the loss": func(r *rig) { mislabel(r); r.expect("kubectl -n shop patch"); isolate(r) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newDeployment(t)
+			happen(r)
+			r.expect("bulkhead protect shop/db;")
+		})
+	}
 }
