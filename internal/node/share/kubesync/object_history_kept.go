@@ -50,15 +50,17 @@ func (k *API) KeptChanges() []api.ObjectChange {
 	return withoutRepeats(slices.Collect(maps.Values(k.objectHistory.kept.All())))
 }
 
-// withoutRepeats sorts changes, and omits those that are part of another. Nodes can differ by a second in the number of
+// withoutRepeats sorts changes, and omits the edits that another one has. Nodes can differ by a second in the number of
 // a deletion, and in where they end a change.
 func withoutRepeats(all []api.ObjectChange) (out []api.ObjectChange) {
 	slices.SortFunc(all, mostCompleteFirst)
 	for _, c := range all {
-		includesIt := func(other api.ObjectChange) bool {
-			return other.Time.Sub(c.Time).Abs() < recentWrite && isSubset(c.Policies, other.Policies) && isSubset(c.Modes, other.Modes)
+		for _, other := range out {
+			if other.Time.Sub(c.Time).Abs() < recentWrite {
+				c.Policies, c.Modes = without(c.Policies, other.Policies), without(c.Modes, other.Modes)
+			}
 		}
-		if !slices.ContainsFunc(out, includesIt) {
+		if len(c.Policies)+len(c.Modes) > 0 {
 			out = append(out, c)
 		}
 	}
@@ -66,6 +68,6 @@ func withoutRepeats(all []api.ObjectChange) (out []api.ObjectChange) {
 	return out
 }
 
-func isSubset[T comparable](part, whole []T) bool {
-	return !slices.ContainsFunc(part, func(v T) bool { return !slices.Contains(whole, v) })
+func without[T comparable](list, omitted []T) []T {
+	return slices.DeleteFunc(slices.Clone(list), func(v T) bool { return slices.Contains(omitted, v) })
 }

@@ -1,7 +1,6 @@
 package kubesync
 
 import (
-	"slices"
 	"testing"
 	"time"
 
@@ -16,17 +15,16 @@ func TestKeptChangesAreListedOnce(t *testing.T) {
 		}
 		return c
 	}
-	var got []uint64
-	for _, c := range withoutRepeats([]api.ObjectChange{
+	got := formatChanges(withoutRepeats([]api.ObjectChange{
 		deletion(101, "web"), // one node has seen the change 100 in two parts
 		deletion(100, "db", "web"),
 		deletion(102, "cache"),
 		deletion(103, "cache"), // another has seen this deletion a second later
 		deletion(200, "cache"),
-	}) {
-		got = append(got, c.Number)
-	}
-	if want := []uint64{200, 102, 100}; !slices.Equal(got, want) {
-		t.Errorf("got %v, want %v", got, want)
+		deletion(300, "api", "dns"),
+		deletion(301, "dns", "mail"), // two nodes have ended a change at different edits
+	}))
+	if want := "100:db,web 102:cache 200:cache 300:api,dns 301:mail"; got != want {
+		t.Errorf("got %q, want %q", got, want)
 	}
 }
