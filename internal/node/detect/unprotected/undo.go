@@ -212,7 +212,8 @@ func (l loss) split(c edits) (part edits, namespaces []string, others map[string
 		current := l.state.Policies.Set.Find(policy.Key(e.PolicyName))
 		isPart := slices.ContainsFunc(l.findings, func(f finding) bool {
 			concerns := slices.ContainsFunc(f.workloads, applies) || f.isOpenedBy(current)
-			return concerns && (e.Removed || f.isCausedBy(edits{policies: []api.PolicyEdit{e}}))
+			opens := f.isOpenedBy(current) && !f.isOpenedBy(before.Find(policy.Key(e.PolicyName))) // even if another did so first
+			return opens || concerns && (e.Removed || f.isCausedBy(edits{policies: []api.PolicyEdit{e}}))
 		})
 
 		// A pod that has not started has no finding, but needs its policy when its protection returns.

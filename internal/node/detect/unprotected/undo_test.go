@@ -446,3 +446,24 @@ func TestUndoSparesThePermissionOfAStoppedJob(t *testing.T) {
 		"ingress: [{from: [{namespaceSelector: {}}]}]")
 	r.expect("bulkhead protect shop/db;")
 }
+
+// Only the first of two wide rules takes anything, but the loss ends only without both.
+func TestUndoRemovesEveryWideRule(t *testing.T) {
+	const (
+		closed = "podSelector: {}, policyTypes: [Ingress]"
+		wide   = ", ingress: [{from: [{namespaceSelector: {}}]}]"
+	)
+	for pause, want := range map[time.Duration]string{0: "it: bulkhead undo 2;", time.Minute: "it: bulkhead undo 3 && bulkhead undo 2;"} {
+		r := newRig(t, inKubernetes)
+		r.run("shop/web")
+		r.object("shop/all", closed)
+		r.object("shop/web", webIngress)
+		r.label("shop", enforce)
+		r.expect()
+
+		r.object("shop/all", closed+wide)
+		r.pass(pause)
+		r.object("shop/web", webIngress+wide)
+		r.expect(want)
+	}
+}
