@@ -43,7 +43,9 @@ func controllerName(x *identity.Workload) string {
 	name := cmp.Or(naming.OwnerFromLabels(x.Name, x.Labels), x.Name)
 	if restart.ControllerKind(x.Labels) == "statefulset" {
 		role := maps.Clone(x.Labels)
-		maps.DeleteFunc(role, func(key, value string) bool { return naming.IsVolatile(key, value) || naming.IsPlacement(key) })
+		maps.DeleteFunc(role, func(key, _ string) bool {
+			return naming.PerWorkload[key] || naming.ReleaseKey.MatchString(key) || naming.IsPlacement(key)
+		})
 		return fmt.Sprintf("%s %x", name, crc32.ChecksumIEEE(fmt.Append(nil, role)))
 	}
 	return name + x.Labels["rollouts-pod-template-hash"]

@@ -39,6 +39,14 @@ func newRewind(current *policy.Set) rewind {
 	return rewind{current, map[api.PolicyName]string{}, map[api.PolicyName]bool{}}
 }
 
+// policy returns a policy after the advice for the later changes, or nil.
+func (r rewind) policy(name api.PolicyName) *policy.Policy {
+	if text, edited := r.values[name]; edited {
+		return setOf(api.PolicyText{PolicyName: name}, text).Find(policy.Key(name))
+	}
+	return r.current.Find(policy.Key(name))
+}
+
 // isRestored reports whether a later edit, or its undo, leads to the value before a write.
 func (r rewind) isRestored(w write) bool {
 	value, edited := r.values[w.PolicyName]

@@ -49,7 +49,7 @@ func (w *Watcher) undoing(ctx context.Context, l loss) []advice.Advice {
 		later.keep(c.byCommands)
 		restored, inEffect := c.byTools.where(func(_ int, w write) bool { return later.isRestored(w) })
 		settled.add(restored)
-		part, namespaces, others := l.split(inEffect)
+		part, namespaces, others := l.split(inEffect, later)
 		if slices.ContainsFunc(part.writes(), later.losesReplacement) {
 			return nil // the policy could return only after that undo, and its calls would be blocked until then
 		}
@@ -200,7 +200,7 @@ func (f finding) isCausedBy(e edits) bool {
 }
 
 // split returns the edits of a change that are a part of the loss, their namespaces, and those of the other edits.
-func (l loss) split(c edits) (part edits, namespaces []string, others map[string]bool) {
+func (l loss) split(c edits, later rewind) (part edits, namespaces []string, others map[string]bool) {
 	own, others := map[string]bool{}, map[string]bool{}
 	for _, e := range c.policies {
 		before := setOf(api.PolicyText{PolicyName: e.PolicyName}, e.Before)
@@ -212,7 +212,7 @@ func (l loss) split(c edits) (part edits, namespaces []string, others map[string
 		current := l.state.Policies.Set.Find(policy.Key(e.PolicyName))
 		isPart := slices.ContainsFunc(l.findings, func(f finding) bool {
 			concerns := slices.ContainsFunc(f.workloads, applies) || f.isOpenedBy(current)
-			opens := f.isOpenedBy(current) && !f.isOpenedBy(before.Find(policy.Key(e.PolicyName))) // even if another did so first
+			opens := f.isOpenedBy(later.policy(e.PolicyName)) && !f.isOpenedBy(before.Find(policy.Key(e.PolicyName))) // even if another did so first
 			return opens || concerns && (e.Removed || f.isCausedBy(edits{policies: []api.PolicyEdit{e}}))
 		})
 

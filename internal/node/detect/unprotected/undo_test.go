@@ -467,3 +467,17 @@ func TestUndoRemovesEveryWideRule(t *testing.T) {
 		r.expect(want)
 	}
 }
+
+func TestUndoOfAWideRuleSparesEarlierEdits(t *testing.T) {
+	const egress = webIngress + ", egress: [{ports: [{port: 443}]}]"
+	r := newRig(t, inKubernetes)
+	r.run("shop/web")
+	r.object("shop/web", webIngress)
+	r.label("shop", enforce)
+	r.expect()
+
+	r.object("shop/web", egress)
+	r.pass(10 * time.Second)
+	r.object("shop/web", egress+", ingress: [{from: [{namespaceSelector: {}}]}]")
+	r.expect("restore it: bulkhead undo 3;")
+}

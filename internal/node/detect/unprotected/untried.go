@@ -20,8 +20,12 @@ const keepEnforced = 24 * time.Hour
 // enforcedBefore returns the policies that were enforced for some workloads before a loss, or else last. The recent changes
 // count as a part of the loss, because the writes of a commit arrive in any order.
 func (w *Watcher) enforcedBefore(sub subject, workloads []*identity.Workload, last *policy.Set) *policy.Set {
+	var recorded []*identity.Workload // their labels may have changed too
+	for _, x := range workloads {
+		recorded = append(recorded, w.records[sub].labeled(x))
+	}
 	for _, c := range w.recent {
-		if protectionOf(c.before, sub, workloads).active() != 0 {
+		if protectionOf(c.before, sub, workloads).active()|protectionOf(c.before, sub, recorded).active() != 0 {
 			return c.before.Policies.Set
 		}
 	}
@@ -51,16 +55,14 @@ func (w *Watcher) noteUntried(f finding, current *comparison) {
 	}
 
 	// The advice may restore the labels too. Nothing is enforced now for pods with those.
-	var recorded []*identity.Workload
 	relabeled := finding{now: protection{mode: policy.Learn}}
 	for _, x := range f.workloads {
-		then := r.labeled(x)
-		if recorded = append(recorded, then); !then.SameLabels(x) {
+		if then := r.labeled(x); !then.SameLabels(x) {
 			relabeled.workloads = append(relabeled.workloads, then)
 		}
 	}
 	if l.enforced == nil { // the labels have changed, or an earlier daemon has seen the cause
-		l.enforced, l.wasUntried = w.enforcedBefore(f.subject, recorded, current.set), r.Untried
+		l.enforced, l.wasUntried = w.enforcedBefore(f.subject, f.workloads, current.set), r.Untried
 	}
 
 	l.compared = current.set

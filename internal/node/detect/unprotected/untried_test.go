@@ -121,13 +121,16 @@ func TestLabelsAreNotRestoredForUntriedRules(t *testing.T) {
 	isolate := func(r *rig) { r.object("shop/out", "podSelector: {matchLabels: {app: db}}, policyTypes: [Egress]") }
 	mislabel := func(r *rig) { r.rollOut(identity.Labels{"app": "typo"}) }
 	for name, happen := range map[string]func(*rig){
-		"with the loss":  func(r *rig) { isolate(r); r.pass(5 * time.Second); mislabel(r) },
-		"after the loss": func(r *rig) { mislabel(r); r.expect("kubectl -n shop patch"); isolate(r) },
+		"with the loss":     func(r *rig) { isolate(r); r.pass(5 * time.Second); mislabel(r) },
+		"with a lower mode": func(r *rig) { mislabel(r); isolate(r); r.label("shop", map[string]string{"": "alert"}) },
+		"after the loss":    func(r *rig) { mislabel(r); r.expect("kubectl -n shop patch"); isolate(r) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := newDeployment(t)
 			happen(r)
-			r.expect("bulkhead protect shop/db;")
+			if a := r.expect("bulkhead protect shop/db;"); strings.Contains(a.Advice, "kubectl") {
+				t.Errorf("got %q, want no advice to restore the labels", a.Advice)
+			}
 		})
 	}
 }
