@@ -212,7 +212,9 @@ func (l loss) split(c edits, later rewind) (part edits, namespaces []string, oth
 		current := l.state.Policies.Set.Find(policy.Key(e.PolicyName))
 		isPart := slices.ContainsFunc(l.findings, func(f finding) bool {
 			concerns := slices.ContainsFunc(f.workloads, applies) || f.isOpenedBy(current)
-			opens := f.isOpenedBy(later.policy(e.PolicyName)) && !f.isOpenedBy(before.Find(policy.Key(e.PolicyName))) // even if another did so first
+
+			// A second wide rule takes nothing more, so it is no cause.
+			opens := f.isOpenedBy(later.policy(e.PolicyName)) && !f.isOpenedBy(before.Find(policy.Key(e.PolicyName)))
 			return opens || concerns && (e.Removed || f.isCausedBy(edits{policies: []api.PolicyEdit{e}}))
 		})
 
