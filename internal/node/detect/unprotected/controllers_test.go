@@ -15,7 +15,8 @@ import (
 func (r *rig) runWeb(name, track string, ownership identity.Ownership, edits ...func(*identity.Workload)) {
 	r.now = r.now.Add(time.Second)
 	w := identity.Workload{
-		ID: name, Namespace: "shop", Name: "web-" + track + "-" + name + "-x7k2p", Local: true, Source: identity.SourceCNI, Since: r.now, Ownership: ownership,
+		ID: name, Namespace: "shop", Name: "web-" + track + "-" + name + "-x7k2p",
+		Local: true, Source: identity.SourceCNI, Since: r.now, Ownership: ownership,
 		Labels: identity.Labels{"app": "web", "track": track, "pod-template-hash": name}, Service: identity.Service{Namespace: "shop", Name: "web"},
 		Addrs: []netip.Addr{netip.AddrFrom4([4]byte{10, 0, byte(r.now.Unix() >> 8), byte(r.now.Unix())})},
 	}
