@@ -125,9 +125,7 @@ func (w *Watcher) follow(c change) {
 	running := w.running(c.after, c.namespaces)
 
 	current := &comparison{view: c.after.View, set: c.after.Policies.Set}
-	if !c.declared {
-		w.rememberChange(c)
-	}
+	w.rememberChange(c)
 
 	// The stored state of a daemon that has just started may be older than the records, so it must not raise them.
 	if !w.checked.IsZero() {

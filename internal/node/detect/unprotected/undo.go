@@ -37,13 +37,17 @@ func (w *Watcher) undoing(ctx context.Context, l loss) []advice.Advice {
 	var permissions, causes []advice.Advice
 	later := newRewind(l.state.Policies.Set)
 	first := map[api.PolicyName]string{} // the policies that other tools have edited, as they were before
+	isReviewed := false                  // a command before the loss has followed the change, which is therefore no part of the same commit
 	for _, c := range w.changesOf(ctx, l) {
 		// A policy that only allows may be deleted shortly before the one that isolates. Without it, calls would break.
 		if c.time.Before(began.Add(-sameCause)) {
 			break
 		}
+		isReviewed = isReviewed || c.time.Before(began) && len(c.byCommands.writes()) > 0 && len(c.byTools.writes()) == 0
 		for _, e := range c.byTools.policies {
-			first[e.PolicyName] = e.Before
+			if !isReviewed {
+				first[e.PolicyName] = e.Before
+			}
 		}
 		settled.add(c.byCommands)
 		later.keep(c.byCommands)
@@ -229,8 +233,8 @@ func (l loss) split(c edits, later rewind) (part edits, namespaces []string, oth
 			part.policies, own[e.Namespace] = append(part.policies, e), true
 		case isIdle:
 			// Its service does not run or is not enforced. It has no finding, and restoring its policy blocks no call.
-		case hasFinding && e.Before != "" && l.keepsModes(e.Namespace) && l.widensOnlyUnenforced(before, current):
-			// The same loss has hit a service that is not enforced, and that the advice does not enforce either.
+		case hasFinding && e.Before != "" && l.keepsModes(e.Namespace) && l.widensOnlyUnreported(before, current):
+			// The same loss has hit a service that does not run, or that is not enforced now or after the advice.
 		default:
 			others[e.Namespace] = true
 		}
@@ -254,9 +258,9 @@ func (l loss) keepsModes(namespace string) bool {
 	return !slices.ContainsFunc(l.findings, func(f finding) bool { return f.Namespace == namespace && f.now.mode != policy.Enforce })
 }
 
-// widensOnlyUnenforced reports whether an edit has added a wide rule to a policy that applies to no enforced workload.
-// current is nil after a deletion.
-func (l loss) widensOnlyUnenforced(before *policy.Set, current *policy.Policy) (widens bool) {
+// widensOnlyUnreported reports whether an edit has added a wide rule to a policy that applies to no workload that runs in mode
+// enforce. current is nil after a deletion.
+func (l loss) widensOnlyUnreported(before *policy.Set, current *policy.Policy) (widens bool) {
 	if current == nil {
 		return false
 	}
@@ -266,7 +270,7 @@ func (l loss) widensOnlyUnenforced(before *policy.Set, current *policy.Policy) (
 	}
 	for _, x := range slices.Concat(l.state.View.In(current.Namespace), l.state.View.Past(l.now)) { // a job may have no pod
 		applies := len(before.Applying(x))+len(after.Applying(x)) > 0
-		if applies && l.state.Enforces(x) {
+		if applies && state.Runs(x) && l.state.Enforces(x) {
 			return false
 		}
 		widens = widens || openedBy(after, x)&^openedBy(before, x) != 0

@@ -430,21 +430,26 @@ func TestUndoSparesOtherWideRules(t *testing.T) {
 	}
 }
 
-func TestUndoSparesThePermissionOfAStoppedJob(t *testing.T) {
-	r := newRig(t, inKubernetes)
-	r.run("shop/db shop/web shop/backup")
-	r.object("shop/db", "podSelector: {matchLabels: {app: db}}, policyTypes: [Ingress]")
-	r.object("shop/backup", "podSelector: {matchLabels: {app: backup}}, policyTypes: [Ingress]")
-	r.object("shop/both", webIngress)
-	r.label("shop", map[string]string{"": "enforce", "web": "alert"})
-	r.expect()
-	r.end("shop/backup")
-	r.pass(time.Minute)
+// A wide rule is a loss for a job too, although the alert names it only when it runs. Any other permission must stay.
+func TestUndoAndAJobWithoutAPod(t *testing.T) {
+	const (
+		wide   = ", ingress: [{from: [{namespaceSelector: {}}]}]"
+		backup = "podSelector: {matchLabels: {app: backup}}, policyTypes: [Ingress]"
+	)
+	for edit, want := range map[string]string{wide: "it: bulkhead undo 2;", ", ingress: [{ports: [{port: 80}]}]": "bulkhead protect shop/web;"} {
+		r := newRig(t, inKubernetes)
+		r.run("shop/web shop/backup")
+		r.object("shop/web", webIngress)
+		r.object("shop/backup", backup)
+		r.label("shop", enforce)
+		r.expect()
+		r.end("shop/backup")
+		r.pass(time.Minute)
 
-	r.object("shop/db", "")
-	r.object("shop/both", "podSelector: {matchExpressions: [{key: app, operator: In, values: [web, backup]}]}, "+
-		"ingress: [{from: [{namespaceSelector: {}}]}]")
-	r.expect("bulkhead protect shop/db;")
+		r.object("shop/web", webIngress+wide)
+		r.object("shop/backup", backup+edit)
+		r.expect(want)
+	}
 }
 
 // Only the first of two wide rules takes anything, but the loss ends only without both.

@@ -7,6 +7,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/policyhistory"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/effect"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -32,12 +33,15 @@ func (w *Watcher) enforcedBefore(sub subject, workloads []*identity.Workload, la
 	return last
 }
 
-// rememberChange adds a change of another tool to the recent ones. Beyond the limit, the last one stands for the later ones.
+// rememberChange adds a change of another tool to the recent ones.
 func (w *Watcher) rememberChange(c change) {
 	w.forgetChanges(c.at)
-	if len(w.recent) == maxQueued {
+	switch {
+	case c.declared || c.who != "" && policyhistory.MayBePlugin(c.who): // what precedes a command belongs to no later commit
+		w.recent = nil
+	case len(w.recent) == maxQueued: // the last one stands for the later ones
 		w.recent[maxQueued-1].at = c.at
-	} else {
+	default:
 		w.recent = append(w.recent, c)
 	}
 }
