@@ -155,6 +155,14 @@ func (b backend) Patch(ctx context.Context, r api.PatchRequest) (api.Patch, erro
 	return out, err
 }
 
+func TestClosingTheNodeNamesUnenforcedServices(t *testing.T) {
+	for _, out := range []string{"", " --out " + t.TempDir()} {
+		s := newScrapedShop(t)
+		s.start("shop/new")
+		s.protect("", "--close-node"+out, "shop/new stays open to its node")
+	}
+}
+
 func TestClosingTheNodeWaitsForClientsOfProbes(t *testing.T) {
 	s := newScrapedShop(t, func(w *identity.Workload) { w.ProbePorts = []uint16{8081} })
 	s.accept = "start"

@@ -37,8 +37,8 @@ func (r *Run) PlanCloseNode(ctx context.Context, now *Facts) (Plan, error) {
 	plan, err := r.planNodes(ctx, now, r.openToNode())
 	plan.Steps = append(r.discardNodeShadows(now), plan.Steps...)
 
-	// The exposure also lists services that have gone, which no run of protect accepts.
-	for _, s := range r.Report.Services {
+	// The exposure also lists services that have gone, which no run of protect accepts. With --out, the report lists none.
+	for _, s := range Assess(r.Facts, r.Opts).Services {
 		x := r.exposures[s.Name]
 		if x != nil && x.OpenToNode && (x.Mode != enforceMode || !x.Ingress.Isolated) {
 			plan.Waitf("", "%s stays open to its %s: the calls to it are not enforced yet; first run: %s",

@@ -9,7 +9,7 @@ import (
 
 func TestCloseNodeWaitsForNoServiceThatHasGone(t *testing.T) {
 	r := &Run{Facts: &Facts{}, Opts: &Options{Selects: func(string) bool { return true }}, Report: NewReport()}
-	r.Report.Services = []*Service{{Name: "shop/web"}}
+	r.Facts.Modes = []api.ServiceMode{{Service: "shop/gone"}, {Service: "shop/web", Workloads: 1}}
 	r.exposure.Services = []api.ServiceExposure{{Service: "shop/gone", OpenToNode: true}, {Service: "shop/web", OpenToNode: true}}
 	r.exposures = map[string]*api.ServiceExposure{"shop/gone": &r.exposure.Services[0], "shop/web": &r.exposure.Services[1]}
 
