@@ -363,6 +363,16 @@ var correctionsOfV09 = []*correction{
 		},
 	},
 	{
+		since: "v0.9.0", commands: "`policy apply`",
+		result: "A file for `SERVICE-lookups` replaces a list that was merged into the service's policy. Both lists used to apply.",
+		leaves: otherPolicies,
+		explains: func(d difference) bool {
+			_, got := d.texts()
+			createsList := strings.Contains(d.current.stdout, `"`+got+`-lookups"`)
+			return d.in("policy apply") && strings.HasSuffix(d.subject, ".changed[]") && d.want == nil && createsList
+		},
+	},
+	{
 		since: "v0.9.0", commands: "`mode -n`",
 		result: "In Kubernetes, `default` and `enforce` restore the modes of the services that `alert` or `learn` has replaced. If that blocks recorded calls, it needs `--yes`.",
 		leaves: otherVerdicts,
