@@ -44,7 +44,7 @@ func controllerName(x *identity.Workload) string {
 	if restart.ControllerKind(x.Labels) == "statefulset" {
 		role := maps.Clone(x.Labels)
 		maps.DeleteFunc(role, func(key, _ string) bool {
-			return naming.PerWorkload[key] || naming.ReleaseKey.MatchString(key) || naming.IsPlacement(key)
+			return naming.PerWorkload[key] || naming.ChangingKey.MatchString(key) || naming.IsPlacement(key)
 		})
 		return fmt.Sprintf("%s %x", name, crc32.ChecksumIEEE(fmt.Append(nil, role)))
 	}

@@ -37,17 +37,13 @@ func (w *Watcher) undoing(ctx context.Context, l loss) []advice.Advice {
 	var permissions, causes []advice.Advice
 	later := newRewind(l.state.Policies.Set)
 	first := map[api.PolicyName]string{} // the policies that other tools have edited, as they were before
-	isReviewed := false                  // a command before the loss has followed the change, which is therefore no part of the same commit
 	for _, c := range w.changesOf(ctx, l) {
 		// A policy that only allows may be deleted shortly before the one that isolates. Without it, calls would break.
 		if c.time.Before(began.Add(-sameCause)) {
 			break
 		}
-		isReviewed = isReviewed || c.time.Before(began) && len(c.byCommands.writes()) > 0 && len(c.byTools.writes()) == 0
 		for _, e := range c.byTools.policies {
-			if !isReviewed {
-				first[e.PolicyName] = e.Before
-			}
+			first[e.PolicyName] = e.Before
 		}
 		settled.add(c.byCommands)
 		later.keep(c.byCommands)

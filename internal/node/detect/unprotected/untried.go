@@ -9,6 +9,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/policyhistory"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/effect"
+	"github.com/bulkhead-firewall/bulkhead/internal/rules/policytext"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -19,29 +20,40 @@ import (
 const keepEnforced = 24 * time.Hour
 
 // enforcedBefore returns the policies that were enforced for some workloads before a loss, or else last. The recent changes
-// count as a part of the loss, because the writes of a commit arrive in any order.
+// count as a part of the loss, because the writes of a commit arrive in any order. Those before a command for the workloads do not.
 func (w *Watcher) enforcedBefore(sub subject, workloads []*identity.Workload, last *policy.Set) *policy.Set {
 	var recorded []*identity.Workload // their labels may have changed too
 	for _, x := range workloads {
 		recorded = append(recorded, w.records[sub].labeled(x))
 	}
-	for _, c := range w.recent {
+	for _, c := range slices.Backward(w.recent) {
+		if c.isCommand() && slices.ContainsFunc(slices.Concat(workloads, recorded), c.concerns) {
+			break
+		}
 		if protectionOf(c.before, sub, workloads).active()|protectionOf(c.before, sub, recorded).active() != 0 {
-			return c.before.Policies.Set
+			last = c.before.Policies.Set
 		}
 	}
 	return last
 }
 
-// rememberChange adds a change of another tool to the recent ones.
+// isCommand does not recognize a deletion by the plugin, which has no author.
+func (c change) isCommand() bool {
+	return c.declared || c.who != "" && policyhistory.MayBePlugin(c.who)
+}
+
+// concerns reports whether a change edits the policies of a workload, or begins or ends its enforcement.
+func (c change) concerns(x *identity.Workload) bool {
+	before, after := c.before.Policies.Set.Applying(x), c.after.Policies.Set.Applying(x)
+	return c.before.Enforces(x) != c.after.Enforces(x) || !slices.EqualFunc(before, after, policytext.SameRules)
+}
+
+// rememberChange adds a change to the recent ones. Beyond the limit, the last one stands for the later ones.
 func (w *Watcher) rememberChange(c change) {
 	w.forgetChanges(c.at)
-	switch {
-	case c.declared || c.who != "" && policyhistory.MayBePlugin(c.who): // what precedes a command belongs to no later commit
-		w.recent = nil
-	case len(w.recent) == maxQueued: // the last one stands for the later ones
+	if len(w.recent) == maxQueued {
 		w.recent[maxQueued-1].at = c.at
-	default:
+	} else {
 		w.recent = append(w.recent, c)
 	}
 }

@@ -6,8 +6,18 @@ import (
 	"testing"
 	"time"
 
+	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/policyhistory"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/desired"
 )
+
+// objectByPlugin is like object, with the field manager of the plugin.
+func (r *rig) objectByPlugin(name, spec string) {
+	p, err := r.Desired.Mirror(func(p *desired.Plan) { r.planObject(p, name, spec) })
+	r.check(err)
+	r.watcher.Mirrored(p, api.RecordedChange{Who: policyhistory.PluginManager})
+}
 
 // Only the policies that were last enforced are known to allow the calls of a service.
 func TestAdviceEnforcesNoUntriedRules(t *testing.T) {
@@ -83,6 +93,16 @@ func TestAdviceEnforcesNoUntriedRules(t *testing.T) {
 			r.stop()
 			r.start()
 			r.run("shop/db")
+		}, tryFirst},
+		"a command for the service follows the isolation": {func(r *rig) {
+			r.object("shop/out", closeOut)
+			r.objectByPlugin("shop/more", strings.Replace(allowAPI, "app: api", "app: web", 1))
+			r.label("shop", alert)
+		}, setMode},
+		"a command for another service follows it": {func(r *rig) {
+			r.object("shop/out", closeOut)
+			r.objectByPlugin("shop/web", webIngress)
+			r.label("shop", alert)
 		}, tryFirst},
 		"other writes come first": {func(r *rig) {
 			for i := range 70 {

@@ -65,7 +65,7 @@ type Watcher struct {
 	reads   reads
 
 	lastCause time.Time // of any lapse
-	recent    []change  // of other tools, within sameCause; oldest first
+	recent    []change  // within sameCause; oldest first
 
 	warnings int // the number of those in status
 }
