@@ -368,8 +368,8 @@ var correctionsOfV09 = []*correction{
 		leaves: otherPolicies,
 		explains: func(d difference) bool {
 			_, got := d.texts()
-			createsList := strings.Contains(d.current.stdout, `"`+got+`-lookups"`)
-			return d.in("policy apply") && strings.HasSuffix(d.subject, ".changed[]") && d.want == nil && createsList
+			changesMore := d.in("policy apply") && strings.HasSuffix(d.subject, ".changed[]") && d.want == nil
+			return changesMore && strings.Contains(d.current.stdout, `"`+got+`-lookups"`)
 		},
 	},
 	{
