@@ -57,6 +57,7 @@ export function useLive() {
       busy = true;
       rest = restMax;
       const asked = Date.now();
+      const began = performance.now(); // a jump of the clock must not count as a slow answer
       const reported = oldestReport();
       try {
         const [observed, status, alerts] = await Promise.all([get<Graph>('graph'), get<Status>('status'), get<Alert[]>('alerts')]);
@@ -77,7 +78,7 @@ export function useLive() {
       }
       busy = false;
       ended = Date.now();
-      took = ended - asked;
+      took = performance.now() - began;
       within(rest);
     };
     /** within has the next look come so long after the last one, or earlier if that is planned. */
