@@ -121,7 +121,9 @@ func sortChanges(list []*change) {
 		c.turn = queued[c.key.namespace]
 		queued[c.key.namespace]++
 	}
-	slices.SortStableFunc(list, func(a, b *change) int { return cmp.Or(ordered.CompareBool(b.urgent, a.urgent), cmp.Compare(a.turn, b.turn)) })
+	slices.SortStableFunc(list, func(a, b *change) int {
+		return cmp.Or(ordered.CompareBool(b.urgent, a.urgent), cmp.Compare(a.turn, b.turn))
+	})
 }
 
 // write makes as many changes as the rate limits allow in one interval.
