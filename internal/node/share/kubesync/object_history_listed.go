@@ -153,9 +153,13 @@ func renumber(
 		// An edit cannot keep a listed number that breaks the order, or that already has an edit of its object. It gets another
 		// ID with its new number, so that no node takes it for a further, equal edit.
 		own, moved := editIDs(c), []editID{}
+		var previous []api.PolicyName
+		if len(out) > 0 {
+			previous = objectsOf(out[len(out)-1])
+		}
 		for j, object := range objectsOf(c) {
-			mayJoin := len(out) > 0 && !slices.Contains(objectsOf(out[len(out)-1]), object)
-			if numbers[j] != 0 && (numbers[j] < latest || numbers[j] == latest && !mayJoin) {
+			cannotJoin := numbers[j] == latest && (len(out) == 0 || slices.Contains(previous, object))
+			if numbers[j] != 0 && (numbers[j] < latest || cannotJoin) {
 				own[j], numbers[j] = idOf(own[j], numbers[j]), 0
 				moved = append(moved, own[j])
 			}
