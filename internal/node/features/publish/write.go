@@ -92,7 +92,7 @@ func (p *Publisher) changes(s *snapshot) (out []*change, deferred bool) {
 }
 
 // published returns the services that get an object. A team must be able to admit a route before its backend gets the first
-// call, and must not be told that all of its services are protected while an idle one is not.
+// call, and its commands must not report that all services are protected while an idle one is not.
 func (s *snapshot) published() map[identity.Service]bool {
 	out := map[identity.Service]bool{}
 	needsObject := func(e *edge) bool { return e.declared == "" || len(s.routed[e.Key]) > 0 }
