@@ -68,6 +68,15 @@ func (d Digest) Of(set *policy.Set, w *identity.Workload) (sum uint64) {
 	return sum
 }
 
+// DigestOfAll hashes all policies of a set. It is 0 if there are none.
+func DigestOfAll(set *policy.Set) (sum uint64) {
+	d := Digest{}
+	for _, p := range set.Policies() {
+		sum += d.ofPolicy(p)
+	}
+	return sum
+}
+
 // LookupsDigest hashes the names that a workload may look up, because a [Digest] omits a policy that only lists those.
 // It is 1 if no policy restricts them.
 func LookupsDigest(set *policy.Set, w *identity.Workload) uint64 {

@@ -123,11 +123,19 @@ func coversPort(p policy.Port, w *identity.Workload, port identity.ContainerPort
 }
 
 func isEveryone(p policy.Peer) bool {
-	all := func(s *metav1.LabelSelector) bool { return s == nil || len(s.MatchLabels)+len(s.MatchExpressions) == 0 }
 	if p.IPBlock != nil {
 		return isWorld(p) && len(p.IPBlock.Except) == 0 && !p.External
 	}
-	return p.Network == policy.NetworkCluster || (p.NamespaceSelector != nil && all(p.NamespaceSelector) && all(p.PodSelector))
+	allPods := p.PodSelector == nil || len(p.PodSelector.MatchLabels)+len(p.PodSelector.MatchExpressions) == 0
+	return p.Network == policy.NetworkCluster || (p.NamespaceSelector != nil && selectsEveryNamespace(p.NamespaceSelector) && allPods)
+}
+
+// selectsEveryNamespace reports whether a selector requires nothing but a name, which every namespace has as a label.
+func selectsEveryNamespace(s *metav1.LabelSelector) bool {
+	restricts := func(r metav1.LabelSelectorRequirement) bool {
+		return r.Key != "kubernetes.io/metadata.name" || r.Operator != metav1.LabelSelectorOpExists
+	}
+	return len(s.MatchLabels) == 0 && !slices.ContainsFunc(s.MatchExpressions, restricts)
 }
 
 func isWorld(p policy.Peer) bool {

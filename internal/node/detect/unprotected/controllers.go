@@ -2,15 +2,14 @@ package unprotected
 
 import (
 	"cmp"
-	"fmt"
-	"hash/crc32"
+	"context"
 	"maps"
+	"strings"
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/naming"
-	"github.com/bulkhead-firewall/bulkhead/internal/restart"
 )
 
 // The protection of a service is that of its weakest workload. It therefore rises while a canary with a stricter policy runs
@@ -19,8 +18,10 @@ import (
 const (
 	// replaceTime is how long the replacement of a workload may take.
 	replaceTime = 5 * time.Minute
-	// maxControllers limits the controllers in a record.
+	// maxControllers limits the controllers in a record, with their further entries.
 	maxControllers = 8
+
+	argoTemplateLabel = "rollouts-pod-template-hash"
 )
 
 // controllerRecord is the last known protection of the workloads of one controller.
@@ -37,33 +38,47 @@ func (c controllerRecord) isExpired(now time.Time) bool {
 	return !c.Ended.IsZero() && !now.Before(c.Ended.Add(replaceTime))
 }
 
-// controllerName names what replaces a workload by an equal one. That is usually its controller, whose new template ends the old
-// one. But the pods of a StatefulSet can have different roles, and an Argo Rollout keeps two templates.
+// The pods of one controller can differ too. While they do, it has a further entry in the record, whose name has one of these
+// suffixes. That entry ends like a controller, so it excuses the return of a weaker pod.
+const (
+	mixedRoles     = " roles"     // pods of one template differ, such as the primary and the replicas of a database
+	mixedTemplates = " templates" // only pods of different templates differ
+)
+
 func controllerName(x *identity.Workload) string {
-	name := cmp.Or(naming.OwnerFromLabels(x.Name, x.Labels), x.Name)
-	if restart.ControllerKind(x.Labels) == "statefulset" {
-		role := maps.Clone(x.Labels)
-		maps.DeleteFunc(role, func(key, _ string) bool {
-			return naming.PerWorkload[key] || naming.ChangingKey.MatchString(key) || naming.IsPlacement(key)
-		})
-		return fmt.Sprintf("%s %x", name, crc32.ChecksumIEEE(fmt.Append(nil, role)))
-	}
-	return name + x.Labels["rollouts-pod-template-hash"]
+	return cmp.Or(naming.OwnerFromLabels(x.Name, x.Labels), x.Name)
 }
 
-// partsByController returns the active parts of some workloads for each controller.
-func partsByController(s *state.State, sub subject, workloads []*identity.Workload) map[string]parts {
-	groups := map[string][]*identity.Workload{}
+// templateOf identifies the version of the template from which a pod was created.
+func templateOf(x *identity.Workload) string {
+	return cmp.Or(x.Labels["pod-template-hash"], x.Labels[argoTemplateLabel], x.Labels["controller-revision-hash"])
+}
+
+// entriesOf returns the active parts of some workloads for each entry of a record.
+func entriesOf(s *state.State, sub subject, workloads []*identity.Workload) map[string]parts {
+	byTemplate := map[[2]string]parts{}
+	entries, mixed := map[string]parts{}, map[string]string{}
 	for _, x := range workloads {
-		name := controllerName(x)
-		groups[name] = append(groups[name], x)
+		name, active := controllerName(x), protectionOf(s, sub, []*identity.Workload{x}).active()
+		weakest, isKnown := entries[name]
+		if !isKnown {
+			weakest = active
+		}
+		entries[name] = weakest & active
+
+		template := [2]string{name, templateOf(x)}
+		if other, isKnown := byTemplate[template]; isKnown && other != active {
+			mixed[name] = mixedRoles
+		} else if weakest != active {
+			mixed[name] = cmp.Or(mixed[name], mixedTemplates)
+		}
+		byTemplate[template] = active
 	}
 
-	active := map[string]parts{}
-	for name, group := range groups {
-		active[name] = protectionOf(s, sub, group).active()
+	for name, suffix := range mixed {
+		entries[name+suffix] = entries[name]
 	}
-	return active
+	return entries
 }
 
 // updatedControllers returns the controllers for the record of a service that lacks nothing. It returns nil if they all have
@@ -77,23 +92,27 @@ func (r record) updatedControllers(s *state.State, sub subject, workloads []*ide
 	for name, c := range r.Controllers {
 		all[name] = controllerRecord{c.Parts, cmp.Or(c.Ended, now.UTC())}
 	}
-	for name, active := range partsByController(s, sub, workloads) {
+	for name, active := range entriesOf(s, sub, workloads) {
 		all[name] = controllerRecord{Parts: active}
 	}
 	maps.DeleteFunc(all, func(_ string, c controllerRecord) bool { return c.isExpired(now) })
 
-	distinct := map[parts]bool{}
-	for _, c := range all {
+	distinct, isMixed := map[parts]bool{}, false
+	for name, c := range all {
 		distinct[c.Parts] = true
+		isMixed = isMixed || strings.HasSuffix(name, mixedRoles) || strings.HasSuffix(name, mixedTemplates)
 	}
-	if len(distinct) == 1 || len(all) > maxControllers {
+	isUniform := len(distinct) == 1 && !isMixed
+	if isUniform || len(all) > maxControllers {
 		return nil
 	}
 	return all
 }
 
-// readmitControllers removes the parts from records that are lacking only because a controller that never had them is back.
-func (w *Watcher) readmitControllers(s *state.State, running members) {
+// readmitControllers removes the parts from records that are lacking only because a kind of pod that never had them is back.
+func (w *Watcher) readmitControllers(ctx context.Context, s *state.State, running members) {
+	ctx, cancel := context.WithTimeout(ctx, journalWait)
+	defer cancel()
 	for sub, workloads := range running {
 		r := w.records[sub]
 		if len(r.Controllers) == 0 {
@@ -101,17 +120,50 @@ func (w *Watcher) readmitControllers(s *state.State, running members) {
 		}
 
 		var neverHad, lost parts
-		for name, active := range partsByController(s, sub, workloads) {
-			had := r.Parts
-			if c, known := r.Controllers[name]; known && !c.isExpired(w.env.Now()) {
-				had &= c.Parts
+		for _, x := range workloads {
+			if lacking := r.Parts &^ protectionOf(s, sub, []*identity.Workload{x}).active(); lacking != 0 {
+				had := w.partsOfKind(ctx, s, r, x)
+				neverHad, lost = neverHad|lacking&^had, lost|lacking&had
 			}
-			neverHad |= r.Parts &^ had &^ active
-			lost |= had &^ active
+		}
+		if l := w.lapses[sub]; l != nil {
+			for _, c := range l.causes { // a running pod had what an edit has taken
+				lost |= c.taken
+			}
 		}
 		if excused := neverHad &^ lost; excused != 0 {
 			r.Parts, r.Missing = r.Parts&^excused, r.Missing&^excused
 			w.put(sub, r)
 		}
 	}
+}
+
+// partsOfKind returns the parts of a record that all recent pods had which a pod may replace.
+func (w *Watcher) partsOfKind(ctx context.Context, s *state.State, r record, x *identity.Workload) parts {
+	partsOf := func(name string) parts {
+		if c, isKnown := r.Controllers[name]; isKnown && !c.isExpired(w.env.Now()) {
+			return r.Parts & c.Parts
+		}
+		return r.Parts
+	}
+	name := controllerName(x)
+	had := partsOf(name) & partsOf(name+mixedRoles)
+
+	// A controller that rolls out each template brings weaker pods back only with another edit, such as a rollback.
+	if older := partsOf(name + mixedTemplates); had&^older != 0 && w.keepsTemplates(ctx, s, x) {
+		had &= older
+	}
+	return had
+}
+
+// keepsTemplates reports whether the controller of a pod creates pods from several templates.
+func (w *Watcher) keepsTemplates(ctx context.Context, s *state.State, x *identity.Workload) bool {
+	if w.env.Config.Kubernetes == nil {
+		return false
+	}
+	if x.Labels[argoTemplateLabel] != "" {
+		return true
+	}
+	c, found := relabeler{w, s}.controllerOf(ctx, x)
+	return found && !c.Rolls
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/policyhistory"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -28,6 +29,10 @@ func (r *rig) runWeb(name, track string, ownership identity.Ownership, edits ...
 
 func labeled(key, value string) func(*identity.Workload) {
 	return func(w *identity.Workload) { w.Labels[key] = value }
+}
+
+func named(name string) func(*identity.Workload) {
+	return func(w *identity.Workload) { w.Name = name }
 }
 
 const webIngress = "podSelector: {matchLabels: {app: web}}, policyTypes: [Ingress]"
@@ -94,35 +99,69 @@ func TestStricterCanaryRunsAlone(t *testing.T) {
 }
 
 func TestOneControllerHasPodsThatDiffer(t *testing.T) {
-	for kind, tt := range map[string]struct {
-		next     string // the number of the weaker pod that returns
-		identify func(w *identity.Workload, n string)
-	}{
-		"a StatefulSet, whose roles move": {"2", func(w *identity.Workload, n string) {
-			w.Name, w.Labels["statefulset.kubernetes.io/pod-name"] = "web-"+n, "web-"+n
-		}},
-		"an Argo Rollout": {"1", func(w *identity.Workload, n string) {
-			w.Name, w.Labels["rollouts-pod-template-hash"] = "web-"+n+"-"+w.ID, n
-		}},
-	} {
-		t.Run(kind, func(t *testing.T) {
-			number := func(n string) func(*identity.Workload) {
-				return func(w *identity.Workload) { delete(w.Labels, "pod-template-hash"); tt.identify(w, n) }
-			}
-			r := newRig(t, inKubernetes)
-			r.runWeb("canary", "canary", identity.ByOwner, number("0"))
-			r.runWeb("stable", "stable", identity.ByOwner, number("1"))
-			r.object("shop/web", webIngress)
-			r.object("shop/canary", "podSelector: {matchLabels: {track: canary}}, policyTypes: [Egress]")
-			r.label("shop", enforce)
-			r.expect()
-
-			r.end("stable")
-			r.pass(10 * time.Second)
-			r.runWeb("next", "stable", identity.ByOwner, number(tt.next), labeled("version", "v2"))
-			r.expect()
-		})
+	const lost = "shop/web lost the isolation of egress"
+	type pod = func(*identity.Workload)
+	member := func(ordinal, template string) pod {
+		return func(w *identity.Workload) {
+			delete(w.Labels, "pod-template-hash")
+			w.Name, w.Labels["statefulset.kubernetes.io/pod-name"], w.Labels["controller-revision-hash"] = "web-"+ordinal, "web-"+ordinal, template
+		}
 	}
+	replica := func(key, template string) pod {
+		return func(w *identity.Workload) {
+			delete(w.Labels, "pod-template-hash")
+			w.Name, w.Labels[key] = "web-"+template+"-x7k2p", template
+		}
+	}
+	argo := func(template string) pod { return replica("rollouts-pod-template-hash", template) }
+	deployed := func(template string) pod { return replica("pod-template-hash", template) }
+
+	for name, tt := range map[string]struct {
+		strict, weak, next pod
+		rolls              bool
+		want               []string
+	}{
+		"the roles of a StatefulSet move": {strict: member("0", "a"), weak: member("1", "a"), next: member("2", "a"), rolls: true},
+		"those roles are rolled out":      {strict: member("0", "a"), weak: member("1", "a"), next: member("1", "b"), rolls: true},
+		"a StatefulSet has a partition":   {strict: member("1", "b"), weak: member("0", "a"), next: member("0", "a")},
+		"a StatefulSet is rolled back":    {strict: member("1", "b"), weak: member("0", "a"), next: member("0", "a"), rolls: true, want: []string{lost}},
+		"an Argo Rollout":                 {strict: argo("b"), weak: argo("a"), next: argo("a")},
+		"a paused Deployment":             {strict: deployed("b"), weak: deployed("a"), next: deployed("a")},
+		"a Deployment is rolled back":     {strict: deployed("b"), weak: deployed("a"), next: deployed("a"), rolls: true, want: []string{lost}},
+	} {
+		for _, key := range []string{"role", "shard-id", "version"} {
+			t.Run(name+", "+key, func(t *testing.T) {
+				r := newRig(t, inKubernetes)
+				r.controllers = []state.Controller{{Kind: "deployment", Name: "web", Rolls: tt.rolls}, {Kind: "statefulset", Name: "web", Rolls: tt.rolls}}
+				r.runWeb("strict", "stable", identity.ByOwner, tt.strict, labeled(key, "two"))
+				r.runWeb("weak", "stable", identity.ByOwner, tt.weak, labeled(key, "one"))
+				r.object("shop/web", webIngress)
+				r.object("shop/strict", "podSelector: {matchLabels: {"+key+": two}}, policyTypes: [Egress]")
+				r.label("shop", enforce)
+				r.expect()
+
+				r.end("weak")
+				r.pass(10 * time.Second)
+				r.runWeb("next", "stable", identity.ByOwner, tt.next, labeled(key, "one"), labeled("run-id", "7"))
+				r.expect(tt.want...)
+			})
+		}
+	}
+}
+
+// The pods of a controller have differed recently, but each has had what an edit now takes.
+func TestMixedPodsExcuseNoEdit(t *testing.T) {
+	r := newRig(t, inKubernetes)
+	r.runWeb("one", "stable", identity.ByOwner, labeled("role", "primary"), labeled("pod-template-hash", "a"), named("web-a-x7k2p"))
+	r.runWeb("two", "stable", identity.ByOwner, labeled("pod-template-hash", "a"), named("web-a-b4m9q"))
+	r.object("shop/primary", "podSelector: {matchLabels: {role: primary}}, policyTypes: [Ingress]")
+	r.label("shop", enforce)
+	r.expect()
+	r.object("shop/web", webIngress)
+	r.expect()
+
+	r.object("shop/web", "")
+	r.expect("shop/web lost the isolation of ingress")
 }
 
 // Protection that a rollout has brought counts at once, however similar the pods are.

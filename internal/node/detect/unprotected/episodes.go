@@ -79,8 +79,9 @@ func (w *Watcher) report(ctx context.Context, s *state.State, found []finding, l
 		if open[name].Kind == kindRenamed {
 			renames = append(renames, a.Reason+"; "+a.Advice)
 		}
-		essence := essenceOf(a)
-		isValid := func(o alert.Alert) bool { return o.Details.Episode == name && !w.isOutdated(ctx, o, a) }
+		narrowed := slices.ContainsFunc(groups[name], func(f finding) bool { return w.lapses[f.subject] != nil && w.lapses[f.subject].narrowed })
+		essence := fmt.Sprint(essenceOf(a), narrowed)
+		isValid := func(o alert.Alert) bool { return o.Details.Episode == name && !w.isOutdated(ctx, o, a, narrowed) }
 
 		// An earlier daemon knew the causes, so its text stays until the findings change or its commands no longer work.
 		if last, isSent := w.sent[name]; last != essence && (isSent || !slices.ContainsFunc(listed, isValid)) {
@@ -92,11 +93,20 @@ func (w *Watcher) report(ctx context.Context, s *state.State, found []finding, l
 	return w.closeEnded(open, listed) || len(open) > 0
 }
 
-// isOutdated reports whether the alert of an earlier daemon advises a command that no longer works.
-func (w *Watcher) isOutdated(ctx context.Context, earlier, current alert.Alert) bool {
+// isOutdated reports whether the alert of an earlier daemon advises a command that no longer works, or that may enforce policies
+// which were narrowed since.
+func (w *Watcher) isOutdated(ctx context.Context, earlier, current alert.Alert, narrowed bool) bool {
 	return slices.ContainsFunc(earlier.Details.Advice, func(x advice.Advice) bool {
 		isAdvised := slices.ContainsFunc(current.Details.Advice, func(y advice.Advice) bool { return y.Command == x.Command })
-		return x.Purpose == advice.Relabel && !isAdvised || x.Purpose == advice.Undo && x.Change <= w.objectHistory(ctx).Since
+		switch x.Purpose {
+		case advice.Relabel:
+			return !isAdvised
+		case advice.Enforce:
+			return narrowed
+		case advice.Undo:
+			return narrowed || x.Change <= w.objectHistory(ctx).Since
+		}
+		return false
 	})
 }
 

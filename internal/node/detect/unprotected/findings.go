@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/policyhistory"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
 	"github.com/bulkhead-firewall/bulkhead/policy"
@@ -85,7 +86,7 @@ func (w *Watcher) findings(ctx context.Context, s *state.State, running members)
 		switch {
 		case f.lost != 0:
 			f.kind = kindLost
-			w.noteUntried(f, current)
+			w.noteUntried(f, current, func() []*policyhistory.Entry { return w.commandsIn(ctx, read, f.Namespace) })
 		case renames[sub.Service] != nil && sub.quarantine == "" && !r.Accepted:
 			f.kind, f.rename = kindRenamed, renames[sub.Service]
 		case r.Stray && !isDecided(s, sub.Service):

@@ -33,10 +33,12 @@ func (w *Watcher) journalOf(ctx context.Context, read journals, namespace string
 }
 
 // commandsIn returns the commands that may have written to some namespaces.
-func (w *Watcher) commandsIn(ctx context.Context, namespaces []string) (out []*policyhistory.Entry) {
+func (w *Watcher) commandsIn(ctx context.Context, read journals, namespaces ...string) (out []*policyhistory.Entry) {
+	if w.env.Config.Kubernetes == nil {
+		return nil
+	}
 	ctx, cancel := context.WithTimeout(ctx, journalWait)
 	defer cancel()
-	read := journals{}
 	for _, namespace := range ordered.Union(namespaces, []string{policyhistory.CentralJournal}) {
 		for _, e := range w.journalOf(ctx, read, namespace) {
 			if e.IsValidIn(namespace) {

@@ -141,7 +141,7 @@ type record struct {
 
 	Controllers map[string]controllerRecord `json:"controllers,omitempty"` // by name; only if their protection differs
 
-	// Untried is set during a loss if the policies allow less than those that were last enforced.
+	// Untried is set during a loss if the policies may allow less than those that were last enforced.
 	Untried bool `json:"untried,omitempty"`
 
 	// Missing has the parts whose loss from the policies was reported. A command that lowers the mode afterwards, as

@@ -202,10 +202,11 @@ func TestAdviceRestoresLabelsAndMode(t *testing.T) {
 
 func TestLostModeRestoresNoLabels(t *testing.T) {
 	r := newDeployment(t)
+	r.object("shop/retired", "podSelector: {matchLabels: {version: '1'}}, isolate: false, egress: [{ports: [{port: 80}]}]")
+	r.expect()
 	r.stop()
 	r.label("shop", map[string]string{"web": "enforce", "api": "enforce"})
 	r.rollOut(identity.Labels{"version": "2"})
-	r.object("shop/retired", "podSelector: {matchLabels: {version: '1'}}, policyTypes: [Egress]")
 	r.start()
 	r.expect("restore it: bulkhead mode shop/db enforce;")
 }

@@ -68,10 +68,7 @@ func (r rewind) losesReplacement(w write) bool {
 func (r rewind) keep(e edits) {
 	for _, w := range e.writes() {
 		if _, edited := r.values[w.PolicyName]; !edited {
-			r.values[w.PolicyName] = w.mode
-			if p := cmp.Or(r.current.Find(policy.Key(w.PolicyName)), r.current.FindShadow(policy.Key(w.PolicyName))); p != nil {
-				r.values[w.PolicyName] = p.Text
-			}
+			r.values[w.PolicyName] = cmp.Or(w.mode, textIn(r.current, w.PolicyName))
 		}
 		r.pinned[w.PolicyName] = true
 	}

@@ -61,7 +61,7 @@ func (w *Watcher) alertOf(ctx context.Context, s *state.State, e episode, group 
 			needsPolicy := func(f finding) bool { return f.lost&^f.now.written != 0 }
 			isUntried := func(f finding) bool { return w.records[f.subject].Untried }
 			if !slices.ContainsFunc(group, needsPolicy) && slices.ContainsFunc(group, isUntried) {
-				label = "the policies were narrowed after they were last enforced, so try them first: "
+				label = "the policies may allow less than those that were last enforced, so try them first: "
 			}
 			if len(opening) > 0 {
 				label = "remove that rule in its source, or narrow it to the learned calls: "

@@ -21,9 +21,8 @@ type lapse struct {
 	since  time.Time // when its subject was first seen to run with it; zero while that does not run
 	causes []cause   // oldest first
 
-	enforced   *policy.Set // before the first cause, or when this daemon first saw the difference
-	wasUntried bool        // the field of the record at that time
-	compared   *policy.Set // the policies for which that field was last set
+	baseline *baseline // nil until it is needed
+	narrowed bool // an edit that no earlier daemon has seen may have taken a permission
 }
 
 // add notes a cause. Beyond the limit, the last one stands for all others, and cannot be undone.
@@ -36,9 +35,13 @@ func (l *lapse) add(c cause) {
 
 // pause notes that its subject does not run.
 func (l *lapse) pause(now time.Time) {
-	l.since, l.compared = time.Time{}, nil
-	if len(l.causes) == 0 || now.Sub(l.causes[0].at) > keepEnforced {
-		l.enforced = nil
+	l.since = time.Time{}
+	if l.baseline == nil {
+		return
+	}
+	l.baseline.current = nil
+	if len(l.causes) == 0 || now.Sub(l.causes[0].at) > keepBaseline {
+		l.baseline = nil
 	}
 }
 
@@ -125,7 +128,11 @@ func (w *Watcher) follow(c change) {
 	running := w.running(c.after, c.namespaces)
 
 	current := &comparison{view: c.after.View, set: c.after.Policies.Set}
-	w.rememberChange(c)
+	hasAllEdits := w.continuesFrom(c.before.Policies.Set)
+	if hasAllEdits {
+		w.rememberChange(c)
+		w.seen = c.after.Policies.Set
+	}
 
 	// The stored state of a daemon that has just started may be older than the records, so it must not raise them.
 	if !w.checked.IsZero() {
@@ -157,17 +164,24 @@ func (w *Watcher) follow(c change) {
 		} else if l := w.lapseOf(sub); r.Parts&taken != 0 {
 			c.taken, c.from, w.lastCause = taken, workloads, c.at
 			l.add(c.cause)
-			if l.enforced == nil {
-				l.enforced, l.wasUntried = w.enforcedBefore(sub, workloads, c.before.Policies.Set), r.Untried
-			}
 			if l.since.IsZero() && len(running[sub]) > 0 {
 				l.since = c.at
 			}
 		}
 
+		lost := w.records[sub].Parts &^ after.active()
+		if lost == 0 || !hasAllEdits || sub.quarantine != "" {
+			continue
+		}
+		if l := w.lapseOf(sub); l.baseline == nil {
+			l.baseline = w.baselineOf(sub, workloads, c.before.Policies.Set)
+		}
+
 		// No check looks at a job until it runs again, and another daemon may watch by then.
-		if l := w.lapses[sub]; l != nil && l.enforced != nil && len(running[sub]) == 0 && after.written != 0 {
-			w.noteUntried(finding{subject: sub, workloads: workloads, now: after, lost: r.Parts &^ after.active()}, current)
+		if len(running[sub]) > 0 {
+			w.awaitsCheck = true
+		} else if after.written != 0 {
+			w.noteUntried(finding{subject: sub, workloads: workloads, now: after, lost: lost}, current, nil)
 		}
 	}
 }

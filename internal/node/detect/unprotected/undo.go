@@ -36,14 +36,10 @@ func (w *Watcher) undoing(ctx context.Context, l loss) []advice.Advice {
 	var undone, settled edits // the edits that the advice reverts, and those that must stay or need no undo
 	var permissions, causes []advice.Advice
 	later := newRewind(l.state.Policies.Set)
-	first := map[api.PolicyName]string{} // the policies that other tools have edited, as they were before
 	for _, c := range w.changesOf(ctx, l) {
 		// A policy that only allows may be deleted shortly before the one that isolates. Without it, calls would break.
 		if c.time.Before(began.Add(-sameCause)) {
 			break
-		}
-		for _, e := range c.byTools.policies {
-			first[e.PolicyName] = e.Before
 		}
 		settled.add(c.byCommands)
 		later.keep(c.byCommands)
@@ -89,7 +85,7 @@ func (w *Watcher) undoing(ctx context.Context, l loss) []advice.Advice {
 	list := append(permissions, causes...)
 	key := fmt.Sprint(storedNames(l.findings), list)
 	if _, isKnown := w.reads.untried[key]; !isKnown {
-		w.reads.untried[key] = w.enforcesUntried(l, first, later.values)
+		w.reads.untried[key] = w.enforcesUntried(l, later.values)
 	}
 	if w.reads.untried[key] {
 		return nil
@@ -110,7 +106,7 @@ func (w *Watcher) changesOf(ctx context.Context, l loss) (out []attributed) {
 	for _, f := range l.findings {
 		namespaces = append(namespaces, f.Namespace)
 	}
-	h, commands := w.objectHistory(ctx), w.commandsIn(ctx, namespaces)
+	h, commands := w.objectHistory(ctx), w.commandsIn(ctx, journals{}, namespaces...)
 	causes := policyhistory.CausesOf(slices.Concat(h.Changes, h.Earlier), commands)
 	for i, c := range h.Changes {
 		byCommands, byTools := edits{c.Policies, c.Modes}.where(func(j int, _ write) bool { return causes[i][j] != nil })

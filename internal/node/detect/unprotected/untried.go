@@ -1,6 +1,8 @@
 package unprotected
 
 import (
+	"cmp"
+	"fmt"
 	"maps"
 	"slices"
 	"time"
@@ -8,44 +10,77 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/policyhistory"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/effect"
-	"github.com/bulkhead-firewall/bulkhead/internal/rules/policytext"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
 // Policies that were edited with a loss, or after it, have never been enforced. If they allow less than before, advice that
 // restores the protection must not enforce them, because calls that worked until the loss would fail.
 
-// keepEnforced is how long the last enforced policies of a stopped service are kept. Most such services have been deleted.
-const keepEnforced = 24 * time.Hour
+// keepBaseline is how long the baseline of a stopped service is kept. Most such services have been deleted.
+const keepBaseline = 24 * time.Hour
 
-// enforcedBefore returns the policies that were enforced for some workloads before a loss, or else last. The recent changes
-// count as a part of the loss, because the writes of a commit arrive in any order. Those before a command for the workloads do not.
-func (w *Watcher) enforcedBefore(sub subject, workloads []*identity.Workload, last *policy.Set) *policy.Set {
+// baseline has the policies that were last enforced for the subject of a lapse.
+type baseline struct {
+	set        *policy.Set
+	until      time.Time // when the next change came
+	wasUntried bool      // the field of the record, if the loss is older than the set
+
+	// The remaining fields describe the last comparison.
+	current      *policy.Set
+	currentSince time.Time
+	commanded    map[api.PolicyName]string // the policies of set that commands have edited since
+	tried        *policy.Set               // set, with those edits
+}
+
+// baselineOf returns the baseline for a loss that has just begun or been noticed. last has the policies before it. The recent
+// changes count as a part of the loss, because the writes of a commit arrive in any order.
+func (w *Watcher) baselineOf(sub subject, workloads []*identity.Workload, last *policy.Set) *baseline {
+	r := w.records[sub]
 	var recorded []*identity.Workload // their labels may have changed too
 	for _, x := range workloads {
-		recorded = append(recorded, w.records[sub].labeled(x))
+		recorded = append(recorded, r.labeled(x))
 	}
+	protectionIn := func(s *state.State) protection {
+		now, then := protectionOf(s, sub, workloads), protectionOf(s, sub, recorded)
+		return protection{now.active() | then.active(), max(now.mode, then.mode)}
+	}
+
+	b := &baseline{set: last, until: w.env.Now(), wasUntried: r.Untried}
 	for _, c := range slices.Backward(w.recent) {
-		if c.isCommand() && slices.ContainsFunc(slices.Concat(workloads, recorded), c.concerns) {
+		before := protectionIn(c.before)
+		if before.mode != policy.Enforce && protectionIn(c.after).mode == policy.Enforce { // enforcement began here
 			break
 		}
-		if protectionOf(c.before, sub, workloads).active()|protectionOf(c.before, sub, recorded).active() != 0 {
-			last = c.before.Policies.Set
+		if before.active() != 0 {
+			b.set, b.until = c.before.Policies.Set, c.at
 		}
 	}
-	return last
+	return b
 }
 
-// isCommand does not recognize a deletion by the plugin, which has no author.
-func (c change) isCommand() bool {
-	return c.declared || c.who != "" && policyhistory.MayBePlugin(c.who)
-}
-
-// concerns reports whether a change edits the policies of a workload, or begins or ends its enforcement.
-func (c change) concerns(x *identity.Workload) bool {
-	before, after := c.before.Policies.Set.Applying(x), c.after.Policies.Set.Applying(x)
-	return c.before.Enforces(x) != c.after.Enforces(x) || !slices.EqualFunc(before, after, policytext.SameRules)
+// editsOf returns the versions that commands have given to the policies of a baseline that may apply in a namespace. A user has
+// confirmed those. The edit of a version that another tool has written does not count, because it includes that tool's edit.
+func (b *baseline) editsOf(commands []*policyhistory.Entry, namespace string) map[api.PolicyName]string {
+	texts := map[api.PolicyName]string{}
+	for _, e := range slices.SortedStableFunc(slices.Values(commands), (*policyhistory.Entry).Compare) {
+		isEarlier := e.Time.Before(b.until) && !e.IsNear(b.until)
+		if e.Declined || isEarlier {
+			continue
+		}
+		for _, edit := range e.Writes() {
+			text, isEdited := texts[edit.PolicyName]
+			if !isEdited {
+				text = textIn(b.set, edit.PolicyName)
+			}
+			mayApply := edit.Namespace == namespace || edit.Namespace == ""
+			if mayApply && policyhistory.SameVersion(text, edit.Before) {
+				texts[edit.PolicyName] = edit.After
+			}
+		}
+	}
+	return texts
 }
 
 // rememberChange adds a change to the recent ones. Beyond the limit, the last one stands for the later ones.
@@ -63,12 +98,32 @@ func (w *Watcher) forgetChanges(now time.Time) {
 	w.recent = slices.DeleteFunc(w.recent, func(c change) bool { return now.Sub(c.at) >= sameCause })
 }
 
-// noteUntried records whether the current policies of a finding allow less than those that were last enforced.
-func (w *Watcher) noteUntried(f finding, current *comparison) {
-	l, r := w.lapseOf(f.subject), w.records[f.subject]
-	if l.compared == current.set || f.quarantine != "" {
+// noteUntried records whether the current policies of a finding may allow less than those that were last enforced. commands
+// returns those that may have written to its namespace; it is nil if there is no time to read them.
+func (w *Watcher) noteUntried(f finding, current *comparison, commands func() []*policyhistory.Entry) {
+	if f.quarantine != "" {
 		return
 	}
+	l, r, now := w.lapseOf(f.subject), w.records[f.subject], w.env.Now()
+	if l.baseline == nil { // the labels have changed, or an earlier daemon has seen the cause
+		l.baseline = w.baselineOf(f.subject, f.workloads, current.set)
+	}
+
+	// The plugin records a command after its writes, so the comparison may have to be repeated without a change.
+	b := l.baseline
+	isCompared := b.current == current.set
+	if !isCompared {
+		b.current, b.currentSince = current.set, now
+	}
+	commanded := b.commanded
+	if commands != nil && b.set != current.set && now.Before(b.currentSince.Add(lateEntry)) {
+		commanded = b.editsOf(commands(), f.Namespace)
+	}
+	if isCompared && maps.Equal(commanded, b.commanded) {
+		return
+	}
+	b.commanded, b.tried = commanded, current.edited(b.set, commanded)
+	clear(w.reads.untried)
 
 	// The advice may restore the labels too. Nothing is enforced now for pods with those.
 	relabeled := finding{now: protection{mode: policy.Learn}}
@@ -77,57 +132,79 @@ func (w *Watcher) noteUntried(f finding, current *comparison) {
 			relabeled.workloads = append(relabeled.workloads, then)
 		}
 	}
-	if l.enforced == nil { // the labels have changed, or an earlier daemon has seen the cause
-		l.enforced, l.wasUntried = w.enforcedBefore(f.subject, f.workloads, current.set), r.Untried
-	}
-
-	l.compared = current.set
-	if untried := l.wasUntried || current.allowsLess(l.enforced, f) || current.allowsLess(l.enforced, relabeled); untried != r.Untried {
+	narrowed := current.allowsLess(b.tried, f) || current.allowsLess(b.tried, relabeled)
+	l.narrowed = l.narrowed || narrowed
+	if untried := b.wasUntried || narrowed; untried != r.Untried {
 		r.Untried = untried
 		w.put(f.subject, r)
 	}
 }
 
-// enforcesUntried reports whether some undos would block a call that the policies allowed before a loss. first has the policies
-// that other tools have edited, as they were then, so that the user's own commands do not count. last has them after the undos.
-func (w *Watcher) enforcesUntried(l loss, first, last map[api.PolicyName]string) bool {
-	names := slices.Collect(maps.Keys(first))
-	before, after := l.setWith(names, first), l.setWith(names, last)
-	if before == nil || after == nil {
-		return true
-	}
-	if !slices.ContainsFunc(names, func(name api.PolicyName) bool { return first[name] != last[name] }) {
-		return false
-	}
-
-	restored := &comparison{view: l.state.View, set: after}
-	return slices.ContainsFunc(l.findings, func(f finding) bool {
-		return restored.allowsLess(before, f) && restored.allowsLess(w.lapseOf(f.subject).enforced, f)
+// enforcesUntried reports whether some undos may block a call that was allowed before a loss. undone has the policies that
+// they edit.
+func (w *Watcher) enforcesUntried(l loss, undone map[api.PolicyName]string) bool {
+	restored := &comparison{view: l.state.View, set: setWith(l.state.Policies.Set, undone)}
+	return restored.set == nil || slices.ContainsFunc(l.findings, func(f finding) bool {
+		b := w.lapseOf(f.subject).baseline
+		return b.wasUntried || restored.allowsLess(b.tried, f)
 	})
 }
 
-// setWith returns the current policies with other versions of some, or nil if they are invalid.
-func (l loss) setWith(names []api.PolicyName, texts map[api.PolicyName]string) *policy.Set {
+// textIn returns the text of a policy or a shadow, or "".
+func textIn(set *policy.Set, name api.PolicyName) string {
+	if p := cmp.Or(set.Find(policy.Key(name)), set.FindShadow(policy.Key(name))); p != nil {
+		return p.Text
+	}
+	return ""
+}
+
+// setWith returns a set with other versions of some policies, or nil if they are invalid. It ignores the names of modes.
+func setWith(set *policy.Set, texts map[api.PolicyName]string) *policy.Set {
 	var keys []policy.Key
 	var versions []policy.Policy
-	for _, name := range names {
+	for name, text := range texts {
+		if name.Kind == "" || text == textIn(set, name) {
+			continue
+		}
+		version := setOf(api.PolicyText{PolicyName: name}, text)
+		if text != "" && version.Len()+len(version.Shadows()) == 0 {
+			return nil
+		}
 		keys = append(keys, policy.Key(name))
-		for _, p := range setOf(api.PolicyText{PolicyName: name}, texts[name]).Policies() {
+		for _, p := range version.Policies() {
 			versions = append(versions, *p)
 		}
 	}
-	set, err := l.state.Policies.Set.Without(keys...).With(versions...)
-	if err != nil {
-		return nil
+	if len(keys) == 0 {
+		return set
 	}
-	return set
+	edited, _ := set.Without(keys...).With(versions...) // nil after an error
+	return edited
 }
 
-// comparison compares a set of policies with earlier ones.
+// comparison compares a set of policies with earlier ones. It keeps what is costly, because many services share a baseline.
 type comparison struct {
 	view      *identity.View
 	set       *policy.Set
-	universes map[*policy.Set]*effect.Universe // by the earlier set; they are costly, and rarely needed
+	universes map[*policy.Set]*effect.Universe // by the earlier set
+	versions  map[editedSet]*policy.Set
+}
+
+type editedSet struct {
+	set   *policy.Set
+	edits string
+}
+
+// edited returns an earlier set with some edits, or without them if they are invalid.
+func (c *comparison) edited(earlier *policy.Set, texts map[api.PolicyName]string) *policy.Set {
+	if c.versions == nil {
+		c.versions = map[editedSet]*policy.Set{}
+	}
+	key := editedSet{earlier, fmt.Sprint(texts)}
+	if c.versions[key] == nil {
+		c.versions[key] = cmp.Or(setWith(earlier, texts), earlier)
+	}
+	return c.versions[key]
 }
 
 // allowsLess reports whether the set takes a permission from the workloads of a finding, in a part that is not enforced now.

@@ -6,18 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/identity"
-	"github.com/bulkhead-firewall/bulkhead/internal/model/policyhistory"
-	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/desired"
 )
-
-// objectByPlugin is like object, with the field manager of the plugin.
-func (r *rig) objectByPlugin(name, spec string) {
-	p, err := r.Desired.Mirror(func(p *desired.Plan) { r.planObject(p, name, spec) })
-	r.check(err)
-	r.watcher.Mirrored(p, api.RecordedChange{Who: policyhistory.PluginManager})
-}
 
 // Only the policies that were last enforced are known to allow the calls of a service.
 func TestAdviceEnforcesNoUntriedRules(t *testing.T) {
@@ -27,6 +17,7 @@ func TestAdviceEnforcesNoUntriedRules(t *testing.T) {
 		tryFirst = "try them first: bulkhead protect shop/db;"
 		setMode  = "restore it: bulkhead mode shop/db enforce;"
 	)
+	allowWeb := strings.Replace(allowAPI, "app: api", "app: web", 1)
 	alert := map[string]string{"": "alert"}
 	for name, tt := range map[string]struct {
 		happen func(*rig)
@@ -67,7 +58,7 @@ func TestAdviceEnforcesNoUntriedRules(t *testing.T) {
 		"a permission follows a removed label": {func(r *rig) {
 			r.label("shop", nil)
 			r.pass(time.Minute)
-			r.object("shop/more", strings.Replace(allowAPI, "app: api", "app: web", 1))
+			r.object("shop/more", allowWeb)
 		}, "restore it: bulkhead undo 2;"},
 		"an isolation lies between two losses": {func(r *rig) {
 			r.label("shop", nil)
@@ -79,7 +70,7 @@ func TestAdviceEnforcesNoUntriedRules(t *testing.T) {
 		"a permission is replaced while nothing isolates": {func(r *rig) {
 			r.object("shop/closed", "")
 			r.pass(time.Minute)
-			r.object("shop/allow", strings.Replace(allowAPI, "app: api", "app: web", 1))
+			r.object("shop/allow", allowWeb)
 		}, "bulkhead protect shop/db;"},
 		"with a new list of lookups": {func(r *rig) {
 			r.label("shop", alert)
@@ -96,13 +87,105 @@ func TestAdviceEnforcesNoUntriedRules(t *testing.T) {
 		}, tryFirst},
 		"a command for the service follows the isolation": {func(r *rig) {
 			r.object("shop/out", closeOut)
-			r.objectByPlugin("shop/more", strings.Replace(allowAPI, "app: api", "app: web", 1))
+			r.command("shop/more", allowWeb)
+			r.label("shop", alert)
+		}, tryFirst},
+		"a command edits the isolation": {func(r *rig) {
+			r.object("shop/out", closeOut)
+			r.command("shop/out", closeOut+", egress: [{ports: [{port: 80}]}]")
+			r.label("shop", alert)
+		}, tryFirst},
+		"a command has written the isolation": {func(r *rig) { r.command("shop/out", closeOut); r.label("shop", alert) }, setMode},
+		"a command has deleted the rule":      {func(r *rig) { r.command("shop/allow", ""); r.label("shop", alert) }, setMode},
+		"a command narrows a rule during the loss": {func(r *rig) {
+			r.label("shop", nil)
+			r.expect("bulkhead undo")
+			r.command("shop/allow", allowWeb)
+		}, "restore it: bulkhead undo 2;"},
+		"that command is recorded late": {func(r *rig) {
+			r.label("shop", alert)
+			r.command("shop/allow", allowWeb)
+			journal := r.journal
+			r.journal = nil
+			r.object("other/p", closeOut)
+			r.expect(tryFirst)
+			r.journal = journal
+		}, setMode},
+		"a tool repeats an old command": {func(r *rig) {
+			r.command("shop/allow", "")
+			r.object("shop/allow", allowAPI)
+			r.pass(5 * time.Minute)
+			r.object("shop/allow", "")
+			r.label("shop", alert)
+		}, tryFirst},
+		"enforcement began after the isolation": {func(r *rig) {
+			r.label("shop", alert)
+			r.object("shop/out", closeOut)
+			r.label("shop", enforce)
+			r.pass(5 * time.Second)
 			r.label("shop", alert)
 		}, setMode},
-		"a command for another service follows it": {func(r *rig) {
-			r.object("shop/out", closeOut)
-			r.objectByPlugin("shop/web", webIngress)
+		"no daemon has seen the isolation": {func(r *rig) {
+			r.stop()
 			r.label("shop", alert)
+			r.object("shop/out", closeOut)
+			r.start()
+		}, tryFirst},
+		"no daemon has seen it, during a reported loss": {func(r *rig) {
+			r.label("shop", alert)
+			r.expect(setMode)
+			r.stop()
+			r.object("shop/out", closeOut)
+			r.start()
+		}, tryFirst},
+		"another daemon has advised the undo": {func(r *rig) {
+			r.label("shop", nil)
+			r.object("shop/allow", "")
+			r.expect("bulkhead undo")
+			r.stop()
+			r.start()
+			r.expect("bulkhead undo")
+			r.object("shop/out", closeOut)
+		}, tryFirst},
+		"the daemon stops before it compares the isolation": {func(r *rig) {
+			r.label("shop", alert)
+			r.expect(setMode)
+			r.object("shop/out", closeOut)
+			r.stop()
+			r.start()
+		}, tryFirst},
+		"an unseen isolation was then enforced": {func(r *rig) {
+			r.stop()
+			r.object("shop/out", closeOut)
+			r.start()
+			r.expect()
+			r.label("shop", alert)
+		}, setMode},
+		"a restarted daemon gets other edits": {func(r *rig) {
+			r.stop()
+			r.start()
+			r.object("other/p", closeOut)
+			r.label("shop", alert)
+		}, setMode},
+		"a job is narrowed after a restart": {func(r *rig) {
+			r.end("shop/db")
+			r.label("shop", alert)
+			r.expect()
+			r.stop()
+			r.start()
+			r.expect()
+			r.object("shop/allow", "")
+			r.expect()
+			r.run("shop/db")
+		}, tryFirst},
+		"a job is narrowed after two days": {func(r *rig) {
+			r.end("shop/db")
+			r.label("shop", alert)
+			r.now = r.now.Add(48 * time.Hour)
+			r.expect()
+			r.object("shop/allow", "")
+			r.expect()
+			r.run("shop/db")
 		}, tryFirst},
 		"other writes come first": {func(r *rig) {
 			for i := range 70 {

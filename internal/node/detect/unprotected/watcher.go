@@ -11,6 +11,7 @@
 //   - findings.go decides which differences are reported, episodes.go groups them into alerts, and text.go words those;
 //   - undo.go finds the changes whose undo restores a loss, and rewind.go decides whether they can still be undone;
 //   - untried.go keeps the advice from enforcing policies that were edited with the loss, or after it;
+//   - handover.go detects edits that no daemon has seen;
 //   - relabel.go finds the commands that restore the labels of pods, and reads.go keeps what both have read.
 package unprotected
 
@@ -32,6 +33,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/ledger"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/routine"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/store"
+	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
 const (
@@ -44,11 +46,12 @@ const (
 
 // Watcher is the component.
 type Watcher struct {
-	env     env.Env
-	desired *desired.State
-	hooks   Hooks
-	private *ledger.Ledger // stores the table on a node without a cluster; otherwise nil
-	table   *ledger.Table[record]
+	env      env.Env
+	desired  *desired.State
+	hooks    Hooks
+	private  *ledger.Ledger // stores the table on a node without a cluster; otherwise nil
+	table    *ledger.Table[record]
+	lastSeen *ledger.Table[lastSeen] // by owner
 
 	mu     sync.Mutex
 	queue  []change
@@ -66,6 +69,10 @@ type Watcher struct {
 
 	lastCause time.Time // of any lapse
 	recent    []change  // within sameCause; oldest first
+
+	seen        *policy.Set // the last policies; nil while this daemon may have missed an edit
+	stored      *policy.Set // those of lastSeen
+	awaitsCheck bool        // a loss has not been compared with seen
 
 	warnings int // the number of those in status
 }
@@ -117,6 +124,7 @@ func New(e env.Env, desired *desired.State) *Watcher {
 		shared = w.private
 	}
 	w.table = ledger.Register(shared, "protection", recordRules)
+	w.lastSeen = ledger.Register(shared, "policies", lastSeenRules)
 	return w
 }
 
@@ -215,11 +223,17 @@ func (w *Watcher) Check(ctx context.Context) {
 
 	w.checked = w.env.Now()
 	running := w.running(s, nil)
-	w.readmitControllers(s, running)
+	w.readmitControllers(ctx, s, running)
+	if !w.continuesFrom(s.Policies.Set) {
+		w.assumeUntried(s, running)
+		w.seen = s.Policies.Set
+	}
 	w.observe(s, running, w.env.Now())
 	listed := w.hooks.Alerts(alert.Unprotected)
 	w.acceptAcknowledged(s, running, listed)
 	found, waiting := w.findings(ctx, s, running)
+	w.awaitsCheck = false
+	w.storeSeen()
 	isOpen := w.report(ctx, s, found, listed)
 	w.settled = nil
 	if !waiting && !isOpen {
@@ -247,6 +261,7 @@ func (w *Watcher) followQueue() (s *state.State, watches bool) {
 	for _, c := range queue {
 		w.follow(c)
 	}
+	w.storeSeen()
 
 	// The snapshot may precede the queue, whose commands it would then seem to revert.
 	if len(queue) > 0 {
@@ -268,6 +283,7 @@ func (w *Watcher) load(s *state.State) (watches bool) {
 		}
 		if slices.ContainsFunc(alive, precedes) {
 			w.records, w.checked = nil, time.Time{}
+			w.recent, w.seen, w.stored = nil, nil, nil
 			clear(w.lapses)
 			clear(w.sent)
 			return false

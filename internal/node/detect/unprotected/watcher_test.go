@@ -484,6 +484,11 @@ func TestWideRules(t *testing.T) {
 	)
 	for _, tt := range []struct{ before, after, lost string }{
 		{after: fromPods, lost: "the restriction of calls from pods;"},
+		{
+			after: "ingress: [{from: [{namespaceSelector: {matchExpressions: [{key: kubernetes.io/metadata.name, operator: Exists}]}}]}]",
+			lost:  "the restriction of calls from pods;",
+		},
+		{after: "ingress: [{from: [{namespaceSelector: {matchExpressions: [{key: team, operator: Exists}]}}]}]"},
 		{after: "ingress: [{from: [{network: cluster}]}]", lost: "the restriction of calls from pods;"},
 		{after: "egress: [{to: [{network: world}]}]", lost: "the restriction of calls to outside;"},
 		{after: "egress: [{to: [{ipBlock: {cidr: 0.0.0.0/0}}]}]", lost: "the restriction of calls to pods and the restriction of calls to outside;"},
