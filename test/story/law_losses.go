@@ -13,6 +13,12 @@ import (
 func init() {
 	// Another tool removes a part of a project's protection in Kubernetes, and the user follows the alert.
 	actions["lose"] = &action{name: "lose", args: "PROJECT label|annotation|policy|namespace|pod-label|commit|wide-rule", take: (*player).lose}
+
+	// Another tool lowers the mode, and narrows the policies too.
+	actions["lose-narrowed"] = &action{name: "lose-narrowed", args: "PROJECT", take: (*player).loseNarrowed}
+
+	// The first pod of a service has a stricter policy, and runs alone while the second is replaced.
+	actions["replace-weaker"] = &action{name: "replace-weaker", args: "SERVICE", take: (*player).replaceWeaker}
 }
 
 // losses sometimes draws removals of protection. It has dice of its own, so that it changes no other draw.
@@ -24,6 +30,10 @@ func (g *generator) losses(d dice) []string {
 	for range d.IntN(3) {
 		g.met("lose")
 		steps = append(steps, "lose "+projects[0]+" "+d.pick("label", "annotation", "annotation", "policy", "policy", "namespace", "pod-label", "wide-rule"))
+	}
+	if d.IntN(4) == 0 {
+		g.met("lose-narrowed")
+		steps = append(steps, "lose-narrowed "+projects[0])
 	}
 	return steps
 }
@@ -55,19 +65,28 @@ func (h *host) highLossAlerts() []lossAlert {
 	return filter(h.lossAlerts(), func(a lossAlert) bool { return a.Severity == "high" })
 }
 
-// lose is law 16. The removal and its repair are one turn, so the other laws require that the matrix is restored.
-func (p *player) lose(args []string) {
+// prepareLoss returns the cluster, or nil if the story cannot have a loss now.
+func (p *player) prepareLoss() *cluster {
 	c, isCluster := p.engine.(*cluster)
 	if !isCluster || p.team || p.folder || p.partitioned || len(p.terminal.lossAlerts()) > 0 {
-		return
+		return nil
 	}
 
 	// Edits within half a second count as one change, and the undo of this one must not include the previous command.
 	time.Sleep(time.Second - time.Since(p.lastTurn))
+	p.flight.close() // the other tool edits policies in no safe order, which may end the open connections
+	return c
+}
+
+// lose is law 16. The removal and its repair are one turn, so the other laws require that the matrix is restored.
+func (p *player) lose(args []string) {
+	c := p.prepareLoss()
+	if c == nil {
+		return
+	}
 	if args[1] == "pod-label" {
 		time.Sleep(newServiceDelay)
 	}
-	p.flight.close() // the other tool deletes policies in no safe order, which may end the open connections
 
 	var opened []call
 	var alerts []lossAlert
@@ -191,6 +210,13 @@ func (c *cluster) commitWrongSelectors(project string) (revert func()) {
 
 // allowEveryPod adds a rule for all ports and every pod to each isolated direction in a project. revert restores the rules.
 func (c *cluster) allowEveryPod(project string) (revert func()) {
+	return c.editRules(project, func(peers string, rules []any) []any {
+		return append(slices.Clip(rules), object{peers: []object{{"namespaceSelector": object{}}}})
+	})
+}
+
+// editRules replaces the rules of each isolated direction in a project. peers is the name of that field of a rule.
+func (c *cluster) editRules(project string, edit func(peers string, rules []any) []any) (revert func()) {
 	var reverts []func()
 	for _, kind := range policyTypes {
 		for _, o := range filter(c.api.list(kind[0], kind[1]), func(o object) bool { return metadataOf(o)["namespace"] == project }) {
@@ -200,7 +226,7 @@ func (c *cluster) allowEveryPod(project string) (revert func()) {
 			for direction, peers := range map[string]string{"Ingress": "from", "Egress": "to"} {
 				if field := strings.ToLower(direction); slices.Contains(types, any(direction)) {
 					rules, _ := spec[field].([]any)
-					before[field], after[field] = rules, append(slices.Clip(rules), object{peers: []object{{"namespaceSelector": object{}}}})
+					before[field], after[field] = rules, edit(peers, rules)
 				}
 			}
 			c.api.mergePatch(o, toJSON(object{"spec": after}))
