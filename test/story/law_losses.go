@@ -17,7 +17,7 @@ func init() {
 	// Another tool lowers the mode, and narrows the policies too.
 	actions["lose-narrowed"] = &action{name: "lose-narrowed", args: "PROJECT", take: (*player).loseNarrowed}
 
-	// The first pod of a service has a stricter policy, and runs alone while the second is replaced.
+	// One pod of a service has a stricter policy, and runs alone while the other is replaced.
 	actions["replace-weaker"] = &action{name: "replace-weaker", args: "SERVICE", take: (*player).replaceWeaker}
 }
 

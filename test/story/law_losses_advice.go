@@ -93,13 +93,13 @@ func (p *player) replaceWeaker(args []string) {
 	strict := object{
 		"apiVersion": "bulkhead.dev/v1alpha1", "kind": "Policy", "metadata": object{"name": "strict", "namespace": s.project},
 		"spec": object{
-			"podSelector": object{"matchLabels": object{roleLabel: "first"}}, "policyTypes": []string{"Ingress"},
+			"podSelector": object{"matchLabels": object{roleLabel: "last"}}, "policyTypes": []string{"Ingress"},
 			"ingress": []object{{"ports": []object{{"protocol": "TCP"}, {"protocol": "UDP"}}}},
 		},
 	}
 	t := p.turn("lose", func(t *turn) {
 		t.rewrites = true
-		c.api.mergePatch(podObject(s.pods[0]), toJSON(object{"metadata": object{"labels": object{roleLabel: "first"}}}))
+		c.api.mergePatch(podObject(s.pods[1]), toJSON(object{"metadata": object{"labels": object{roleLabel: "last"}}}))
 		c.api.put(strict)
 		defer c.api.remove(strict)
 		p.settle()

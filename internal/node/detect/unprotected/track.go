@@ -21,8 +21,8 @@ type lapse struct {
 	since  time.Time // when its subject was first seen to run with it; zero while that does not run
 	causes []cause   // oldest first
 
-	baseline *baseline // nil until it is needed
-	narrowed bool // an edit that no earlier daemon has seen may have taken a permission
+	enforced *lastEnforced // nil until it is needed
+	narrowed bool          // an edit that no earlier daemon has seen may have taken a permission
 }
 
 // add notes a cause. Beyond the limit, the last one stands for all others, and cannot be undone.
@@ -36,12 +36,12 @@ func (l *lapse) add(c cause) {
 // pause notes that its subject does not run.
 func (l *lapse) pause(now time.Time) {
 	l.since = time.Time{}
-	if l.baseline == nil {
+	if l.enforced == nil {
 		return
 	}
-	l.baseline.current = nil
-	if len(l.causes) == 0 || now.Sub(l.causes[0].at) > keepBaseline {
-		l.baseline = nil
+	l.enforced.current = nil
+	if len(l.causes) == 0 || now.Sub(l.causes[0].at) > keepEnforced {
+		l.enforced = nil
 	}
 }
 
@@ -173,8 +173,8 @@ func (w *Watcher) follow(c change) {
 		if lost == 0 || !hasAllEdits || sub.quarantine != "" {
 			continue
 		}
-		if l := w.lapseOf(sub); l.baseline == nil {
-			l.baseline = w.baselineOf(sub, workloads, c.before.Policies.Set)
+		if l := w.lapseOf(sub); l.enforced == nil {
+			l.enforced = w.lastEnforcedOf(sub, workloads, c.before.Policies.Set)
 		}
 
 		// No check looks at a job until it runs again, and another daemon may watch by then.

@@ -18,11 +18,11 @@ import (
 // Policies that were edited with a loss, or after it, have never been enforced. If they allow less than before, advice that
 // restores the protection must not enforce them, because calls that worked until the loss would fail.
 
-// keepBaseline is how long the baseline of a stopped service is kept. Most such services have been deleted.
-const keepBaseline = 24 * time.Hour
+// keepEnforced is how long the last enforced policies of a stopped service are kept. Most such services have been deleted.
+const keepEnforced = 24 * time.Hour
 
-// baseline has the policies that were last enforced for the subject of a lapse.
-type baseline struct {
+// lastEnforced has the policies that were last enforced for the subject of a lapse.
+type lastEnforced struct {
 	set        *policy.Set
 	until      time.Time // when the next change came
 	wasUntried bool      // the field of the record, if the loss is older than the set
@@ -34,9 +34,9 @@ type baseline struct {
 	tried        *policy.Set               // set, with those edits
 }
 
-// baselineOf returns the baseline for a loss that has just begun or been noticed. last has the policies before it. The recent
+// lastEnforcedOf is called when a loss has just begun or been noticed. last has the policies before it. The recent
 // changes count as a part of the loss, because the writes of a commit arrive in any order.
-func (w *Watcher) baselineOf(sub subject, workloads []*identity.Workload, last *policy.Set) *baseline {
+func (w *Watcher) lastEnforcedOf(sub subject, workloads []*identity.Workload, last *policy.Set) *lastEnforced {
 	r := w.records[sub]
 	var recorded []*identity.Workload // their labels may have changed too
 	for _, x := range workloads {
@@ -47,7 +47,7 @@ func (w *Watcher) baselineOf(sub subject, workloads []*identity.Workload, last *
 		return protection{now.active() | then.active(), max(now.mode, then.mode)}
 	}
 
-	b := &baseline{set: last, until: w.env.Now(), wasUntried: r.Untried}
+	b := &lastEnforced{set: last, until: w.env.Now(), wasUntried: r.Untried}
 	for _, c := range slices.Backward(w.recent) {
 		before := protectionIn(c.before)
 		if before.mode != policy.Enforce && protectionIn(c.after).mode == policy.Enforce { // enforcement began here
@@ -60,9 +60,9 @@ func (w *Watcher) baselineOf(sub subject, workloads []*identity.Workload, last *
 	return b
 }
 
-// editsOf returns the versions that commands have given to the policies of a baseline that may apply in a namespace. A user has
+// editsOf returns the versions that commands have given to those policies that may apply in a namespace. A user has
 // confirmed those. The edit of a version that another tool has written does not count, because it includes that tool's edit.
-func (b *baseline) editsOf(commands []*policyhistory.Entry, namespace string) map[api.PolicyName]string {
+func (b *lastEnforced) editsOf(commands []*policyhistory.Entry, namespace string) map[api.PolicyName]string {
 	texts := map[api.PolicyName]string{}
 	for _, e := range slices.SortedStableFunc(slices.Values(commands), (*policyhistory.Entry).Compare) {
 		isEarlier := e.Time.Before(b.until) && !e.IsNear(b.until)
@@ -105,12 +105,12 @@ func (w *Watcher) noteUntried(f finding, current *comparison, commands func() []
 		return
 	}
 	l, r, now := w.lapseOf(f.subject), w.records[f.subject], w.env.Now()
-	if l.baseline == nil { // the labels have changed, or an earlier daemon has seen the cause
-		l.baseline = w.baselineOf(f.subject, f.workloads, current.set)
+	if l.enforced == nil { // the labels have changed, or an earlier daemon has seen the cause
+		l.enforced = w.lastEnforcedOf(f.subject, f.workloads, current.set)
 	}
 
 	// The plugin records a command after its writes, so the comparison may have to be repeated without a change.
-	b := l.baseline
+	b := l.enforced
 	isCompared := b.current == current.set
 	if !isCompared {
 		b.current, b.currentSince = current.set, now
@@ -145,7 +145,7 @@ func (w *Watcher) noteUntried(f finding, current *comparison, commands func() []
 func (w *Watcher) enforcesUntried(l loss, undone map[api.PolicyName]string) bool {
 	restored := &comparison{view: l.state.View, set: setWith(l.state.Policies.Set, undone)}
 	return restored.set == nil || slices.ContainsFunc(l.findings, func(f finding) bool {
-		b := w.lapseOf(f.subject).baseline
+		b := w.lapseOf(f.subject).enforced
 		return b.wasUntried || restored.allowsLess(b.tried, f)
 	})
 }
@@ -182,7 +182,7 @@ func setWith(set *policy.Set, texts map[api.PolicyName]string) *policy.Set {
 	return edited
 }
 
-// comparison compares a set of policies with earlier ones. It keeps what is costly, because many services share a baseline.
+// comparison compares a set of policies with earlier ones. It keeps what is costly, because many services share an earlier set.
 type comparison struct {
 	view      *identity.View
 	set       *policy.Set

@@ -11,7 +11,7 @@
 //   - findings.go decides which differences are reported, episodes.go groups them into alerts, and text.go words those;
 //   - undo.go finds the changes whose undo restores a loss, and rewind.go decides whether they can still be undone;
 //   - untried.go keeps the advice from enforcing policies that were edited with the loss, or after it;
-//   - handover.go detects edits that no daemon has seen;
+//   - missed_edits.go detects edits that no daemon has seen;
 //   - relabel.go finds the commands that restore the labels of pods, and reads.go keeps what both have read.
 package unprotected
 
