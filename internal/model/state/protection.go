@@ -68,13 +68,14 @@ func (d Digest) Of(set *policy.Set, w *identity.Workload) (sum uint64) {
 	return sum
 }
 
-// DigestOfAll hashes all policies of a set. It is 0 if there are none.
-func DigestOfAll(set *policy.Set) (sum uint64) {
-	d := Digest{}
+// DigestsByNamespace hashes the policies of each namespace that has any. The key "" always exists, and has those for the
+// whole cluster.
+func DigestsByNamespace(set *policy.Set) map[string]uint64 {
+	sums, d := map[string]uint64{"": 0}, Digest{}
 	for _, p := range set.Policies() {
-		sum += d.ofPolicy(p)
+		sums[p.Namespace] += d.ofPolicy(p)
 	}
-	return sum
+	return sums
 }
 
 // LookupsDigest hashes the names that a workload may look up, because a [Digest] omits a policy that only lists those.

@@ -153,7 +153,27 @@ func (w *Watcher) partsOfKind(ctx context.Context, s *state.State, r record, x *
 	if older := partsOf(name + mixedTemplates); had&^older != 0 && w.keepsTemplates(ctx, s, x) {
 		had &= older
 	}
-	return had
+	return had | partsOf(name)&r.Missing // a reported loss stays one
+}
+
+// forgetMixed drops the further entries of controllers whose pods no longer differ after an edit, because no weaker pod is absent.
+func (w *Watcher) forgetMixed(c change, running members) {
+	for sub, workloads := range running {
+		r := w.records[sub]
+		if len(r.Controllers) == 0 {
+			continue
+		}
+		before, after := entriesOf(c.before, sub, workloads), entriesOf(c.after, sub, workloads)
+		r.Controllers = maps.Clone(r.Controllers)
+		maps.DeleteFunc(r.Controllers, func(name string, _ controllerRecord) bool {
+			_, was := before[name]
+			_, is := after[name]
+			return was && !is
+		})
+		if len(r.Controllers) < len(w.records[sub].Controllers) {
+			w.put(sub, r)
+		}
+	}
 }
 
 // keepsTemplates reports whether the controller of a pod creates pods from several templates.

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
-	"github.com/bulkhead-firewall/bulkhead/internal/model/policyhistory"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
 	"github.com/bulkhead-firewall/bulkhead/policy"
@@ -59,7 +58,7 @@ func (w *Watcher) findings(ctx context.Context, s *state.State, running members)
 	ctx, cancel := context.WithTimeout(ctx, journalWait)
 	defer cancel()
 	read, now := journals{}, w.env.Now()
-	current := &comparison{view: s.View, set: s.Policies.Set}
+	current := newComparison(s.View, s.Policies.Set)
 	renames := map[identity.Service]*state.Rename{}
 	for _, r := range s.Renames(now) {
 		for _, service := range r.Services {
@@ -86,7 +85,8 @@ func (w *Watcher) findings(ctx context.Context, s *state.State, running members)
 		switch {
 		case f.lost != 0:
 			f.kind = kindLost
-			w.noteUntried(f, current, func() []*policyhistory.Entry { return w.commandsIn(ctx, read, f.Namespace) })
+			w.readCommands(ctx, read, sub, current)
+			w.noteUntried(f, current)
 		case renames[sub.Service] != nil && sub.quarantine == "" && !r.Accepted:
 			f.kind, f.rename = kindRenamed, renames[sub.Service]
 		case r.Stray && !isDecided(s, sub.Service):

@@ -2,73 +2,136 @@ package unprotected
 
 import (
 	"cmp"
+	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/internal/directory"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/ledger"
+	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// A daemon that begins to watch continues from the policies that the previous one saw last. If it never has those policies, it
-// has missed an edit, and cannot tell whether the current ones allow less than those that were enforced.
+// A daemon that begins to watch continues from the policies that the previous one saw last. If it never has those of a
+// namespace, it has missed an edit, and cannot tell whether the current ones allow less than those that were enforced.
 
-// lastSeen identifies the policies for which the records of one owner were last updated.
+// lastSeen identifies the policies of a namespace for which the records were last updated. The policies for the whole cluster
+// have the namespace "", which is stored even if there are none.
 type lastSeen struct {
-	Version uint64    `json:"version"`
+	Version uint64    `json:"version,omitempty"` // as in record
 	Written time.Time `json:"written"`
-	Digest  uint64    `json:"digest"`
+	Digest  uint64    `json:"digest,omitempty"`
 }
 
 var lastSeenRules = ledger.Rules[lastSeen]{
 	Merge: func(a, b lastSeen) lastSeen {
+		if a.Written.IsZero() {
+			return b
+		}
 		return slices.MaxFunc([]lastSeen{a, b}, func(x, y lastSeen) int {
-			return cmp.Or(cmp.Compare(x.Version, y.Version), x.Written.Compare(y.Written), cmp.Compare(x.Digest, y.Digest))
+			return cmp.Or(cmp.Compare(x.Version, y.Version), y.Written.Compare(x.Written), cmp.Compare(x.Digest, y.Digest))
 		})
 	},
 	Until: func(l lastSeen) time.Time { return l.Written.Add(directory.GoneAfter + renewEvery) },
-	Bytes: 1 << 20,
+	Bytes: 4 << 20,
 }
 
-// continuesFrom reports whether this daemon has every edit since the records were updated, if it continues from a set.
-func (w *Watcher) continuesFrom(set *policy.Set) bool {
-	if w.seen == nil && state.DigestOfAll(set) == w.lastSeen.Get(w.owner+"|").Digest {
-		w.seen = set
+// editTracker knows in which namespaces this daemon has seen every edit.
+type editTracker struct {
+	table *ledger.Table[lastSeen]
+
+	owner   string
+	version uint64            // of the table, when digests was read
+	digests map[string]uint64 // those of the table that a set would have, by namespace
+	stored  *policy.Set       // the set that has them, if this daemon knows it
+	renewAt time.Time
+
+	isCaughtUp bool            // it will miss no further edit
+	continued  map[string]bool // until then, the namespaces in which it has had the stored policies
+}
+
+// load reads the digests. If another daemon has written them, this one has to catch up again: the ledger may arrive late.
+func (t *editTracker) load(owner string) {
+	if t.digests != nil && t.version == t.table.Version() {
+		return
 	}
-	return w.seen != nil
+	t.owner, t.version = owner, t.table.Version()
+
+	digests := map[string]uint64{}
+	for key, l := range t.table.All() {
+		if namespace, isOwn := strings.CutPrefix(key, owner+"|"); isOwn && (l.Digest != 0 || namespace == "") {
+			digests[namespace] = l.Digest
+		}
+	}
+	if t.digests == nil || !maps.Equal(digests, t.digests) {
+		t.digests, t.stored, t.isCaughtUp, t.continued = digests, nil, false, map[string]bool{}
+	}
 }
 
-// assumeUntried marks each loss that has begun, and each service that cannot be examined, after edits that no daemon has seen.
-func (w *Watcher) assumeUntried(s *state.State, running members) {
+// continueFrom notes a set of policies that this daemon has had, and after which it sees every edit.
+func (t *editTracker) continueFrom(set *policy.Set, records map[subject]record) {
+	if t.isCaughtUp {
+		return
+	}
+	digests := state.DigestsByNamespace(set)
+	if global, isStored := t.digests[""]; !isStored || global != digests[""] {
+		return
+	}
+	for sub := range records {
+		t.continued[sub.Namespace] = t.continued[sub.Namespace] || t.digests[sub.Namespace] == digests[sub.Namespace]
+	}
+}
+
+func (t *editTracker) hasAllEdits(namespace string) bool {
+	return t.isCaughtUp || t.continued[namespace]
+}
+
+// store passes a set of policies to the next daemon. The records must be up to date for it.
+func (t *editTracker) store(set *policy.Set, now time.Time) {
+	renews := !now.Before(t.renewAt)
+	if !t.isCaughtUp || set == t.stored && !renews {
+		return
+	}
+	if renews {
+		t.renewAt = now.Add(recheckEvery)
+	}
+
+	add := t.table.Add
+	if t.owner != "" { // every host would send them after each edit, and no other needs them
+		add = t.table.AddLocal
+	}
+	digests := state.DigestsByNamespace(set)
+	for _, namespace := range ordered.Union(slices.Collect(maps.Keys(digests)), slices.Collect(maps.Keys(t.digests))) {
+		key := t.owner + "|" + namespace
+		switch old := t.table.Get(key); {
+		case old.Written.IsZero():
+			add(key, lastSeen{0, now.UTC(), digests[namespace]})
+		case old.Digest != digests[namespace] || !now.Before(old.Written.Add(renewEvery)):
+			add(key, lastSeen{old.Version + 1, now.UTC(), digests[namespace]})
+		}
+	}
+	t.digests, t.stored = digests, set
+}
+
+// catchUp ends the wait for the stored policies. Where this daemon has never had them, it marks each loss that has begun, and
+// each service that it cannot examine.
+func (w *Watcher) catchUp(s *state.State, running members) {
+	if w.edits.isCaughtUp {
+		return
+	}
+	w.edits.continueFrom(s.Policies.Set, w.records)
 	for sub, r := range w.records {
-		if r.Parts == 0 || sub.quarantine != "" {
+		if r.Parts == 0 || sub.quarantine != "" || w.edits.hasAllEdits(sub.Namespace) {
 			continue
 		}
 		workloads := running.workloadsOf(s, sub)
 		if workloads == nil || r.Parts&^protectionOf(s, sub, workloads).active() != 0 {
-			r.Untried, w.lapseOf(sub).narrowed = true, true
+			l := w.lapseOf(sub)
+			r.Untried, l.wasUntried, l.narrowed = true, true, true
 			w.put(sub, r)
 		}
 	}
-}
-
-// storeSeen passes the policies that this daemon has seen last to the next one, once the records are up to date for them.
-func (w *Watcher) storeSeen() {
-	key, now := w.owner+"|", w.env.Now().UTC()
-	old := w.lastSeen.Get(key)
-	isFresh := now.Before(old.Written.Add(renewEvery))
-	if w.seen == nil || w.awaitsCheck || w.seen == w.stored && isFresh {
-		return
-	}
-
-	w.stored = w.seen
-	next := lastSeen{old.Version + 1, now, state.DigestOfAll(w.seen)}
-	switch {
-	case next.Digest == old.Digest && isFresh:
-	case w.owner == "":
-		w.lastSeen.Add(key, next)
-	default: // every host would send one after each edit, and no other needs it
-		w.lastSeen.AddLocal(key, next)
-	}
+	w.edits.isCaughtUp, w.edits.continued = true, nil
 }

@@ -21,8 +21,12 @@ type lapse struct {
 	since  time.Time // when its subject was first seen to run with it; zero while that does not run
 	causes []cause   // oldest first
 
-	enforced *lastEnforced // nil until it is needed
-	narrowed bool          // an edit that no earlier daemon has seen may have taken a permission
+	enforced   []enforcement // before each cause that took active parts; oldest first
+	wasUntried bool          // the field of the record before the first of them
+	narrowed   bool          // an edit that no earlier daemon has seen may have taken a permission
+
+	compared   *policy.Set // the policies for which the field of the record was last set
+	comparedAt time.Time
 }
 
 // add notes a cause. Beyond the limit, the last one stands for all others, and cannot be undone.
@@ -35,11 +39,7 @@ func (l *lapse) add(c cause) {
 
 // pause notes that its subject does not run.
 func (l *lapse) pause(now time.Time) {
-	l.since = time.Time{}
-	if l.enforced == nil {
-		return
-	}
-	l.enforced.current = nil
+	l.since, l.compared = time.Time{}, nil
 	if len(l.causes) == 0 || now.Sub(l.causes[0].at) > keepEnforced {
 		l.enforced = nil
 	}
@@ -127,18 +127,17 @@ func (w *Watcher) follow(c change) {
 	c.before, c.after = withoutSwitch(c.before), withoutSwitch(c.after)
 	running := w.running(c.after, c.namespaces)
 
-	current := &comparison{view: c.after.View, set: c.after.Policies.Set}
-	hasAllEdits := w.continuesFrom(c.before.Policies.Set)
-	if hasAllEdits {
-		w.rememberChange(c)
-		w.seen = c.after.Policies.Set
-	}
+	current := newComparison(c.after.View, c.after.Policies.Set)
+	w.edits.continueFrom(c.before.Policies.Set, w.records)
+	c.followed = maps.Clone(w.edits.continued)
+	w.rememberChange(c)
 
 	// The stored state of a daemon that has just started may be older than the records, so it must not raise them.
 	if !w.checked.IsZero() {
 		w.observe(c.before, running, c.at)
 		defer w.observe(c.after, running, c.at)
 	}
+	w.forgetMixed(c, running)
 
 	for sub, r := range w.records {
 		if r.Parts == 0 || c.namespaces != nil && !slices.Contains(c.namespaces, sub.Namespace) {
@@ -170,18 +169,18 @@ func (w *Watcher) follow(c change) {
 		}
 
 		lost := w.records[sub].Parts &^ after.active()
-		if lost == 0 || !hasAllEdits || sub.quarantine != "" {
+		if lost == 0 || sub.quarantine != "" || !w.edits.hasAllEdits(sub.Namespace) {
 			continue
 		}
-		if l := w.lapseOf(sub); l.enforced == nil {
-			l.enforced = w.lastEnforcedOf(sub, workloads, c.before.Policies.Set)
+		if len(w.lapseOf(sub).enforced) == 0 || before.active()&^after.active() != 0 {
+			w.noteEnforced(sub, workloads, c.before.Policies.Set, c.at)
 		}
 
 		// No check looks at a job until it runs again, and another daemon may watch by then.
 		if len(running[sub]) > 0 {
 			w.awaitsCheck = true
 		} else if after.written != 0 {
-			w.noteUntried(finding{subject: sub, workloads: workloads, now: after, lost: lost}, current, nil)
+			w.noteUntried(finding{subject: sub, workloads: workloads, now: after, lost: lost}, current)
 		}
 	}
 }

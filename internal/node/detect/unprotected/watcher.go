@@ -10,7 +10,8 @@
 //   - journal.go recognizes the commands of the kubectl plugin, which reach a daemon like the writes of any other tool;
 //   - findings.go decides which differences are reported, episodes.go groups them into alerts, and text.go words those;
 //   - undo.go finds the changes whose undo restores a loss, and rewind.go decides whether they can still be undone;
-//   - untried.go keeps the advice from enforcing policies that were edited with the loss, or after it;
+//   - untried.go keeps the advice from enforcing policies that were edited with the loss, or after it, and
+//     comparison.go compares them;
 //   - missed_edits.go detects edits that no daemon has seen;
 //   - relabel.go finds the commands that restore the labels of pods, and reads.go keeps what both have read.
 package unprotected
@@ -33,7 +34,6 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/ledger"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/routine"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/store"
-	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
 const (
@@ -46,12 +46,11 @@ const (
 
 // Watcher is the component.
 type Watcher struct {
-	env      env.Env
-	desired  *desired.State
-	hooks    Hooks
-	private  *ledger.Ledger // stores the table on a node without a cluster; otherwise nil
-	table    *ledger.Table[record]
-	lastSeen *ledger.Table[lastSeen] // by owner
+	env     env.Env
+	desired *desired.State
+	hooks   Hooks
+	private *ledger.Ledger // stores the table on a node without a cluster; otherwise nil
+	table   *ledger.Table[record]
 
 	mu     sync.Mutex
 	queue  []change
@@ -70,9 +69,8 @@ type Watcher struct {
 	lastCause time.Time // of any lapse
 	recent    []change  // within sameCause; oldest first
 
-	seen        *policy.Set // the last policies; nil while this daemon may have missed an edit
-	stored      *policy.Set // those of lastSeen
-	awaitsCheck bool        // a loss has not been compared with seen
+	edits       editTracker
+	awaitsCheck bool // a loss has not been compared with the last policies
 
 	warnings int // the number of those in status
 }
@@ -101,8 +99,9 @@ type Hooks struct {
 // change is one step of the desired state.
 type change struct {
 	before, after *state.State
-	namespaces    []string // that it concerns; nil for all
-	declared      bool     // by a command
+	namespaces    []string        // that it concerns; nil for all
+	declared      bool            // by a command
+	followed      map[string]bool // the namespaces in which this daemon had missed no edit by then; nil for all
 	cause
 }
 
@@ -124,7 +123,7 @@ func New(e env.Env, desired *desired.State) *Watcher {
 		shared = w.private
 	}
 	w.table = ledger.Register(shared, "protection", recordRules)
-	w.lastSeen = ledger.Register(shared, "policies", lastSeenRules)
+	w.edits.table = ledger.Register(shared, "policies", lastSeenRules)
 	return w
 }
 
@@ -216,7 +215,7 @@ func (w *Watcher) Check(ctx context.Context) {
 	s, watches := w.followQueue()
 	w.forgetChanges(w.env.Now())
 	isCurrent := w.env.Config.Kubernetes == nil || w.hooks.Synced() && !s.View.Partial
-	isUnchanged := s == w.settled && w.env.Now().Before(w.checked.Add(recheckEvery))
+	isUnchanged := s == w.settled && w.edits.isCaughtUp && w.env.Now().Before(w.checked.Add(recheckEvery))
 	if !watches || !isCurrent || s.Emergency() || isUnchanged { // the switch has its own alert
 		return
 	}
@@ -224,16 +223,13 @@ func (w *Watcher) Check(ctx context.Context) {
 	w.checked = w.env.Now()
 	running := w.running(s, nil)
 	w.readmitControllers(ctx, s, running)
-	if !w.continuesFrom(s.Policies.Set) {
-		w.assumeUntried(s, running)
-		w.seen = s.Policies.Set
-	}
+	w.catchUp(s, running)
 	w.observe(s, running, w.env.Now())
 	listed := w.hooks.Alerts(alert.Unprotected)
 	w.acceptAcknowledged(s, running, listed)
 	found, waiting := w.findings(ctx, s, running)
 	w.awaitsCheck = false
-	w.storeSeen()
+	w.edits.store(s.Policies.Set, w.env.Now())
 	isOpen := w.report(ctx, s, found, listed)
 	w.settled = nil
 	if !waiting && !isOpen {
@@ -261,10 +257,12 @@ func (w *Watcher) followQueue() (s *state.State, watches bool) {
 	for _, c := range queue {
 		w.follow(c)
 	}
-	w.storeSeen()
 
 	// The snapshot may precede the queue, whose commands it would then seem to revert.
 	if len(queue) > 0 {
+		if !w.awaitsCheck {
+			w.edits.store(queue[len(queue)-1].after.Policies.Set, w.env.Now())
+		}
 		return w.followQueue()
 	}
 	return s, true
@@ -283,13 +281,14 @@ func (w *Watcher) load(s *state.State) (watches bool) {
 		}
 		if slices.ContainsFunc(alive, precedes) {
 			w.records, w.checked = nil, time.Time{}
-			w.recent, w.seen, w.stored = nil, nil, nil
+			w.recent, w.edits = nil, editTracker{table: w.edits.table}
 			clear(w.lapses)
 			clear(w.sent)
 			return false
 		}
 	}
 
+	w.edits.load(owner)
 	begins := w.records == nil
 	if version := w.table.Version(); begins || version != w.version {
 		w.owner, w.version, w.settled = owner, version, nil
