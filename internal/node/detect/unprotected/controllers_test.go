@@ -149,19 +149,36 @@ func TestOneControllerHasPodsThatDiffer(t *testing.T) {
 	}
 }
 
-// The pods of a controller have differed recently, but each has had what an edit now takes.
-func TestMixedPodsExcuseNoEdit(t *testing.T) {
-	r := newRig(t, inKubernetes)
-	r.runWeb("one", "stable", identity.ByOwner, labeled("role", "primary"), labeled("pod-template-hash", "a"), named("web-a-x7k2p"))
-	r.runWeb("two", "stable", identity.ByOwner, labeled("pod-template-hash", "a"), named("web-a-b4m9q"))
-	r.object("shop/primary", "podSelector: {matchLabels: {role: primary}}, policyTypes: [Ingress]")
-	r.label("shop", enforce)
-	r.expect()
-	r.object("shop/web", webIngress)
-	r.expect()
+// The pods of a controller have differed recently, but the loss is not the return of a weaker one.
+func TestMixedPodsExcuseNoOtherLoss(t *testing.T) {
+	protectAll := func(r *rig) { r.object("shop/web", webIngress); r.expect() }
+	for name, happen := range map[string]func(*rig){
+		"the policy for all is deleted": func(r *rig) { protectAll(r); r.object("shop/web", "") },
+		"a rollout mistypes its label": func(r *rig) {
+			protectAll(r)
+			r.runWeb("next", "stable", identity.ByOwner, labeled("app", "typo"))
+		},
+		"the stricter pod loses its policy": func(r *rig) {
+			r.end("replica")
+			r.expect()
+			r.object("shop/primary", "")
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newRig(t, inKubernetes)
+			r.runWeb("primary", "stable", identity.ByOwner, labeled("pod-template-hash", "a"), named("web-stable-a-x7k2p"), labeled("role", "primary"))
+			r.runWeb("replica", "stable", identity.ByOwner, labeled("pod-template-hash", "a"), named("web-stable-a-b4m9q"))
+			r.object("shop/primary", "podSelector: {matchLabels: {role: primary}}, policyTypes: [Ingress]")
+			r.label("shop", enforce)
+			r.expect()
 
-	r.object("shop/web", "")
-	r.expect("shop/web lost the isolation of ingress")
+			happen(r)
+			r.expect("shop/web lost the isolation of ingress")
+			r.stop()
+			r.start()
+			r.expect("shop/web lost the isolation of ingress")
+		})
+	}
 }
 
 // Protection that a rollout has brought counts at once, however similar the pods are.

@@ -9,14 +9,16 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/identity"
 )
 
+const (
+	allowAPI = "podSelector: {matchLabels: {app: db}}, isolate: false, ingress: [{from: [{podSelector: {matchLabels: {app: api}}}]}]"
+	closeIn  = "podSelector: {}, policyTypes: [Ingress]"
+	closeOut = "podSelector: {}, policyTypes: [Egress]"
+	tryFirst = "try them first: bulkhead protect shop/db;"
+	setMode  = "restore it: bulkhead mode shop/db enforce;"
+)
+
 // Only the policies that were last enforced are known to allow the calls of a service.
 func TestAdviceEnforcesNoUntriedRules(t *testing.T) {
-	const (
-		allowAPI = "podSelector: {matchLabels: {app: db}}, isolate: false, ingress: [{from: [{podSelector: {matchLabels: {app: api}}}]}]"
-		closeOut = "podSelector: {}, policyTypes: [Egress]"
-		tryFirst = "try them first: bulkhead protect shop/db;"
-		setMode  = "restore it: bulkhead mode shop/db enforce;"
-	)
 	allowWeb := strings.Replace(allowAPI, "app: api", "app: web", 1)
 	alert := map[string]string{"": "alert"}
 	for name, tt := range map[string]struct {
@@ -154,6 +156,35 @@ func TestAdviceEnforcesNoUntriedRules(t *testing.T) {
 			r.stop()
 			r.start()
 		}, tryFirst},
+		"no daemon has seen an edit in another namespace": {func(r *rig) {
+			r.label("shop", alert)
+			r.expect(setMode)
+			r.stop()
+			r.object("other/p", closeOut)
+			r.start()
+		}, setMode},
+		"a tool reverts the permission of a command": {func(r *rig) {
+			r.label("shop", alert)
+			r.command("shop/more", allowWeb)
+			r.object("shop/more", "")
+		}, setMode},
+		"a permission was enforced during a partial loss": {func(r *rig) {
+			r.object("shop/out", closeOut)
+			r.expect()
+			r.object("shop/out", "")
+			r.object("shop/more", allowWeb)
+			r.expect("shop/db lost the isolation of egress")
+			r.object("shop/more", "")
+			r.label("shop", alert)
+			r.object("shop/out", closeOut)
+		}, tryFirst},
+		"the mode is lost long after a policy": {func(r *rig) {
+			r.object("shop/out", closeOut)
+			r.expect()
+			r.object("shop/out", "")
+			r.expect("bulkhead undo 3;")
+			r.label("shop", nil)
+		}, "restore it: bulkhead undo 4 && bulkhead undo 3;"},
 		"an unseen isolation was then enforced": {func(r *rig) {
 			r.stop()
 			r.object("shop/out", closeOut)
@@ -209,7 +240,7 @@ func TestAdviceEnforcesNoUntriedRules(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			r := newRig(t, inKubernetes)
 			r.run("shop/db")
-			r.object("shop/closed", "podSelector: {}, policyTypes: [Ingress]")
+			r.object("shop/closed", closeIn)
 			r.object("shop/allow", allowAPI)
 			r.label("shop", enforce)
 			r.expect()
