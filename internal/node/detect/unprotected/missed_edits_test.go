@@ -21,7 +21,7 @@ func TestNewNodeDetectsMissedEdits(t *testing.T) {
 					r.label("shop", modes)
 					return r
 				}
-				old := node("", nil)
+				old := node("", map[string]string{"": "learn"})
 				old.expect()
 				old.object("shop/allow", allowAPI)
 				old.label("shop", enforce)
