@@ -11,8 +11,22 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// ActiveWithin is how long a command waits after a change for the nodes to confirm its rules.
-const ActiveWithin = 10 * time.Second
+// activeWithin is how long a command waits after a change for the nodes to confirm its rules.
+const activeWithin = 10 * time.Second
+
+// AwaitActive repeats a check until it finds a change active, or the time for that is over. It returns the last result.
+func AwaitActive(ctx context.Context, every time.Duration, check func() (isActive bool, err error)) (bool, error) {
+	deadline := time.Now().Add(activeWithin)
+	for {
+		isActive, err := check()
+		if err != nil || isActive || time.Now().After(deadline) {
+			return isActive, err
+		}
+		if !Sleep(ctx, every) {
+			return false, ctx.Err()
+		}
+	}
+}
 
 // AddActiveNodes queries on how many nodes each policy is active, and stores that in the policies. It returns false if
 // the daemon is not in a cluster.

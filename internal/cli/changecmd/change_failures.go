@@ -19,22 +19,22 @@ import (
 
 // awaitServices waits until the nodes of the services that a change affects have confirmed their rules.
 func (a *app) awaitServices(ctx context.Context, affected func(api.ServiceMode) bool) error {
-	const poll = 100 * time.Millisecond
-	for deadline := time.Now().Add(cli.ActiveWithin); ; {
+	var unconfirmed api.ServiceMode
+	isActive, err := cli.AwaitActive(ctx, 100*time.Millisecond, func() (bool, error) {
 		modes, err := a.RawClient().Modes(ctx)
-		i := slices.IndexFunc(modes, func(m api.ServiceMode) bool {
-			return m.Protection.Status == api.ProtectionUnconfirmed && affected(m)
-		})
-		switch {
-		case err != nil || i < 0:
-			return err
-		case time.Now().After(deadline):
-			return cli.Refused("the change is stored, but not confirmed for %s: %s; to find the cause, run: %s",
-				a.Platform().Name(modes[i].Service), modes[i].Protection.Reason, advice.Inspecting(command.Doctor("").String()))
-		case !cli.Sleep(ctx, poll):
-			return ctx.Err()
+		for _, m := range modes {
+			if m.Protection.Status == api.ProtectionUnconfirmed && affected(m) {
+				unconfirmed = m
+				return false, err
+			}
 		}
+		return true, err
+	})
+	if err != nil || isActive {
+		return err
 	}
+	return cli.Refused("the change is stored, but not confirmed for %s: %s; to find the cause, run: %s",
+		a.Platform().Name(unconfirmed.Service), unconfirmed.Protection.Reason, advice.Inspecting(command.Doctor("").String()))
 }
 
 // checkLowered returns an error if a service that was given a mode below enforce still blocks calls. On a host, the mode

@@ -15,22 +15,17 @@ func (r *run) awaitActive(ctx context.Context, steps []*rollout.Step) error {
 	if r.Facts.Team {
 		return nil
 	}
-	const poll = 250 * time.Millisecond
-	for deadline := time.Now().Add(cli.ActiveWithin); ; {
+	_, err := cli.AwaitActive(ctx, 250*time.Millisecond, func() (bool, error) {
 		current := &rollout.Facts{}
 		// The raw client does not filter by namespace, which matters because a step may edit other namespaces.
 		if err := current.LoadPolicies(ctx, r.env.RawClient()); err != nil {
-			return err
+			return false, err
 		}
 		active := true
 		for _, step := range steps {
 			active = r.RecheckServices(step, current.Modes) && current.HasAll(step.Change) && active
 		}
-		if active || time.Now().After(deadline) {
-			return nil
-		}
-		if !cli.Sleep(ctx, poll) {
-			return ctx.Err()
-		}
-	}
+		return active, nil
+	})
+	return err
 }

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/buckets"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/fanout"
 	"github.com/bulkhead-firewall/bulkhead/internal/rpc"
 )
@@ -16,8 +17,6 @@ import (
 const (
 	// replicas is the number of nodes that have the summary of a running node.
 	replicas = 3
-	// buckets is the number of parts in which two trackers are compared.
-	buckets = 64
 	// responseSize is the sum of Life.size from which a response gets no further bucket.
 	responseSize = 10_000
 )
@@ -114,16 +113,16 @@ func (l *Tracker) meet(node string, m message) error {
 
 // shared returns the lives that all nodes should have, by bucket. One without a daemon is shared only once it has ended,
 // because each node deletes it when the daemon answers.
-func (l *Tracker) shared() (lives [buckets][]Life, sums []uint64) {
+func (l *Tracker) shared() (lives [buckets.Count][]Life, sums []uint64) {
 	members := l.members()
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	sums = make([]uint64, buckets)
+	sums = make([]uint64, buckets.Count)
 	for k, life := range l.lives {
 		alive, isMember := members[life.Node]
 		isRunning := alive && l.present[life.Node] == k
 		if !isRunning && (!life.Born.IsZero() || !isMember) {
-			b := hash(life.Node+life.Born.UTC().String()) % buckets
+			b := hash(life.Node+life.Born.UTC().String()) % buckets.Count
 			lives[b] = append(lives[b], life)
 			sums[b] ^= life.sum()
 		}
@@ -135,21 +134,18 @@ func (l *Tracker) onRequest(_ context.Context, _ string, r request) (out respons
 	if r.Node != "" {
 		return response{Lives: l.latestOf(r.Node)}, nil
 	}
-	if len(r.Sums) != buckets || r.From < 0 {
+	if len(r.Sums) != buckets.Count || r.From < 0 {
 		return out, errors.New("invalid request for lives")
 	}
 	lives, sums := l.shared()
-	for b, size := r.From, 0; b < buckets; b++ {
-		if size >= responseSize {
-			out.Next = b
-			break
-		}
-		if sums[b] == r.Sums[b] {
-			continue
-		}
-		for _, life := range lives[b] {
+	next := buckets.Page(buckets.Sums(sums), buckets.Sums(r.Sums), r.From, responseSize, func(bucket int) (size int) {
+		for _, life := range lives[bucket] {
 			out.Lives, size = append(out.Lives, life), size+life.size()
 		}
+		return size
+	})
+	if next < buckets.Count {
+		out.Next = next
 	}
 	return out, nil
 }
@@ -178,7 +174,7 @@ func (l *Tracker) pull(ctx context.Context, peer, node string) error {
 		if err == nil {
 			err = l.add(reply.Lives)
 		}
-		if err != nil || reply.Next <= r.From || reply.Next >= buckets {
+		if err != nil || reply.Next <= r.From || reply.Next >= buckets.Count {
 			return err
 		}
 		r.From = reply.Next

@@ -20,6 +20,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/buckets"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/fanout"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/routine"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/store"
@@ -33,8 +34,6 @@ const (
 	maxKey = 1024
 	// nearlyFullPercent is the share of its limit at which a table is reported.
 	nearlyFullPercent = 80
-	// buckets is the number of parts that two copies compare.
-	buckets = 64
 )
 
 // Ledger is one node's copy. It is safe for concurrent use.
@@ -46,8 +45,8 @@ type Ledger struct {
 	flusher routine.Flusher
 	tables  map[string]*table // by kind; constant once the node has started
 
-	mu      sync.Mutex      // also guards the tables
-	sums    [buckets]uint64 // the XOR of the records' sums
+	mu      sync.Mutex   // also guards the tables
+	sums    buckets.Sums // the XOR of the records' sums
 	dirty   map[entryID]bool
 	pulled  map[uint64]bool // the sums of the copies that CatchUp has merged
 	updates updateQueue
@@ -59,7 +58,7 @@ type entryID struct{ kind, key string }
 
 func (id entryID) String() string { return id.kind + " " + id.key }
 
-func (id entryID) bucket() int { return int(hash(id.String(), nil) % buckets) }
+func (id entryID) bucket() int { return int(hash(id.String(), nil) % buckets.Count) }
 
 // entry is a record, or an addition to one, as nodes send it.
 type entry struct {

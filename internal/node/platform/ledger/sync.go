@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/buckets"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/fanout"
 )
 
@@ -17,7 +18,7 @@ const (
 
 // pullRequest asks for the records of the buckets that differ, beginning with one of them.
 type pullRequest struct {
-	Sums [buckets]uint64
+	Sums buckets.Sums
 	From uint
 }
 
@@ -29,7 +30,7 @@ type pullResponse struct {
 // Pull merges the copy of another node. Each request has a deadline, because a member drops its responses to a node that it
 // has not admitted yet.
 func (l *Ledger) Pull(ctx context.Context, node string) error {
-	for next := uint(0); next < buckets; {
+	for next := uint(0); next < buckets.Count; {
 		l.mu.Lock()
 		l.expireLocked()
 		q := pullRequest{Sums: l.sums, From: next}
@@ -50,7 +51,7 @@ func (l *Ledger) Pull(ctx context.Context, node string) error {
 }
 
 func (l *Ledger) onPull(_ context.Context, _ string, q pullRequest) (pullResponse, error) {
-	var differing [buckets]map[entryID]*record
+	var differing [buckets.Count]map[entryID]*record
 	l.mu.Lock()
 	l.expireLocked()
 	for kind, t := range l.tables {
@@ -64,15 +65,18 @@ func (l *Ledger) onPull(_ context.Context, _ string, q pullRequest) (pullRespons
 			differing[r.bucket][entryID{kind, key}] = r
 		}
 	}
+	own := l.sums
 	l.mu.Unlock()
 
-	out := pullResponse{Next: q.From}
-	for size := 0; out.Next < buckets && size < responseBytes; out.Next++ {
-		for id, r := range differing[out.Next] {
+	var out pullResponse
+	next := buckets.Page(own, q.Sums, int(min(q.From, buckets.Count)), responseBytes, func(bucket int) (size int) {
+		for id, r := range differing[bucket] {
 			out.Entries = append(out.Entries, entry{id.kind, id.key, r.encode()})
 			size += r.size
 		}
-	}
+		return size
+	})
+	out.Next = uint(next)
 	return out, nil
 }
 

@@ -17,6 +17,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/buckets"
 )
 
 const (
@@ -24,7 +25,6 @@ const (
 	maxEdges = 65_536
 	// maxRecord limits one encoded record, in bytes, so that a bucket fits into a message.
 	maxRecord = 12 << 10
-	buckets   = 64
 	// metaKey is the stored entry that is not a record. No edge ID begins with "@".
 	metaKey = "@meta"
 )
@@ -37,8 +37,8 @@ type Archive struct {
 	pulling sync.Mutex // serializes Pull; taken before mu
 
 	mu      sync.Mutex
-	records [buckets]map[string]*record // by edge ID
-	sums    [buckets]uint64             // XOR of the records' sums
+	records [buckets.Count]map[string]*record // by edge ID
+	sums    buckets.Sums                      // XOR of the records' sums
 	size    int
 	meta    meta
 	fetched map[uint64]bool // sums of other nodes' buckets that were merged already
@@ -125,7 +125,7 @@ func (a *Archive) evictLocked() {
 	}
 	all := a.allLocked()
 	slices.SortFunc(all, func(x, y *record) int { return cmp.Or(cmp.Compare(lastUse(x), lastUse(y)), cmp.Compare(x.sum, y.sum)) })
-	for _, r := range all[:maxEdges/buckets] {
+	for _, r := range all[:maxEdges/buckets.Count] {
 		a.putLocked(r.edge.ID(), nil)
 	}
 }
@@ -178,7 +178,7 @@ func (a *Archive) Len() int {
 func (a *Archive) Fullness() float64 { return float64(a.Len()) / maxEdges }
 
 // Saturated reports whether edges may have been dropped for lack of space.
-func (a *Archive) Saturated() bool { return a.Len() > maxEdges-maxEdges/buckets }
+func (a *Archive) Saturated() bool { return a.Len() > maxEdges-maxEdges/buckets.Count }
 
 // Save passes the entries that changed to write; a nil value is a deletion. After an error they are passed again
 // by the next call. Calls must not overlap.

@@ -11,6 +11,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/buckets"
 )
 
 // record is immutable once it is in the archive.
@@ -73,7 +74,7 @@ func hash(text []byte) uint64 {
 	return binary.BigEndian.Uint64(sum[:])
 }
 
-func bucketOf(id string) int { return int(hash([]byte(id)) % buckets) }
+func bucketOf(id string) int { return int(hash([]byte(id)) % buckets.Count) }
 
 // encode returns nil for a nil record, and for one that cannot be encoded within maxRecord even without labels.
 func (r *record) encode() []byte {

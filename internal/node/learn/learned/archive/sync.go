@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/buckets"
 )
 
 // maxFetched limits the remembered sums. Forgetting them costs one more transfer.
@@ -12,7 +14,7 @@ const maxFetched = 16_384
 
 // Summary describes one node's copy.
 type Summary struct {
-	Sums      [buckets]uint64      `json:"sums,omitzero"`
+	Sums      buckets.Sums         `json:"sums,omitzero"`
 	Hours     int                  `json:"hours,omitempty"`
 	Forgotten map[string]tombstone `json:"forgotten,omitempty"`
 }
@@ -29,9 +31,14 @@ func (a *Archive) Pull(theirs Summary, fetch func(request []byte) ([]byte, error
 	a.pulling.Lock()
 	defer a.pulling.Unlock()
 	a.mergeMeta(theirs.Hours, theirs.Forgotten)
-	for b, sum := range theirs.Sums {
+	a.mu.Lock()
+	own := a.sums
+	a.mu.Unlock()
+
+	for b := range buckets.Differing(own, theirs.Sums, 0) {
+		sum := theirs.Sums[b]
 		a.mu.Lock()
-		known := sum == 0 || sum == a.sums[b] || a.fetched[sum]
+		known := sum == 0 || a.fetched[sum]
 		a.mu.Unlock()
 		if known {
 			continue
@@ -57,8 +64,8 @@ func (a *Archive) Pull(theirs Summary, fetch func(request []byte) ([]byte, error
 
 // Serve responds to a request of [Archive.Pull] with one bucket, a record per line.
 func (a *Archive) Serve(request []byte) (lines []byte, err error) {
-	if len(request) != 1 || request[0] >= buckets {
-		return nil, fmt.Errorf("archive request %.8x: want a bucket number below %d", request, buckets)
+	if len(request) != 1 || request[0] >= buckets.Count {
+		return nil, fmt.Errorf("archive request %.8x: want a bucket number below %d", request, buckets.Count)
 	}
 	a.mu.Lock()
 	records := slices.Collect(maps.Values(a.records[request[0]]))
