@@ -121,7 +121,7 @@ var correctionsOfV08 = []*correction{
 	},
 	{
 		since: "v0.8.0", commands: "`mode -n`",
-		result: "It therefore has no `warnings` about such services.",
+		result: "Its `warnings` no longer name the services that have a mode of their own, because it opens those too.",
 		explains: func(d difference) bool {
 			return d.previous.setsNamespace("alert", "learn") && d.subject == ".warnings" && strings.Contains(d.previous.stdout, "has its own mode")
 		},

@@ -22,7 +22,7 @@ var correctionsOfV09 = []*correction{
 	},
 	{
 		since: "v0.9.0", commands: "`protect`, `mode`, `allow ID`, `deny ID`",
-		result:   "They no longer wait for, learn or decide the gossip to a pod that has the address of a deleted node.",
+		result:   "If a pod has the address of a deleted node, they ignore the gossip that was meant for that node.",
 		leaves:   otherVerdicts,
 		explains: difference.decidesGossip,
 	},
@@ -45,8 +45,8 @@ var correctionsOfV09 = []*correction{
 	},
 	{
 		since: "v0.9.0", commands: "`protect`",
-		result: "If the answer `narrow` or `remove` leads to an answer that revises a policy, the same run begins the narrowing, " +
-			"unless it also writes the first policy of another service that the answer concerns.",
+		result: "A run in which one answer revises a policy also begins the narrowing that the answer `narrow` or `remove` asks for. " +
+			"The narrowing still waits if that run writes the first policy of another service that it concerns.",
 		leaves: otherVerdicts,
 		explains: func(d difference) bool {
 			isRevised := func(service string) bool { return slices.Contains(d.current.servicesOf("revise"), service) }
@@ -145,7 +145,7 @@ var correctionsOfV09 = []*correction{
 	},
 	{
 		since: "v0.9.0", commands: "`protect`",
-		result: "The answer `nobody` for a published port is done although a managed API server may call that port. `protect` then exits with 0 instead of 4.",
+		result: "After the answer `nobody` for a published port, it exits with 0 instead of 4, even if a managed API server may call that port.",
 		explains: func(d difference) bool {
 			answers := d.in("protect") && d.current.isInKubernetes() && strings.Contains(d.current.flag("--answer"), "=nobody")
 			return answers && d.previous.waitsForPort() && !d.current.waitsForPort()
@@ -233,7 +233,7 @@ var correctionsOfV09 = []*correction{
 	},
 	{
 		since: "v0.9.0", commands: "`protect`",
-		result: "A service that only its name suggests to be a run of a job waits for the answer to the question `ended`, instead of being skipped or getting a policy.",
+		result: "If only the name of a service suggests that it is a run of a job, it asks the question `ended`. It used to skip such a service, or write a policy for it.",
 	},
 	{
 		since: "v0.9.0", commands: "`protect`, `mode`",
@@ -317,7 +317,7 @@ var correctionsOfV09 = []*correction{
 	},
 	{
 		since: "v0.9.0", commands: "`protect`",
-		result: "A ready service no longer waits for a client in mode `alert` whose narrower rules the same run begins to try, so it can be enforced one run earlier.",
+		result: "A ready service can be enforced one run earlier. It no longer waits while that run begins to try narrower rules for a client in mode `alert`.",
 		leaves: otherVerdicts,
 		explains: func(d difference) bool {
 			tries := d.in("protect") && len(d.previous.servicesOf("try-narrow")) > 0
