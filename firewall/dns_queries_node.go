@@ -62,7 +62,8 @@ func (ns *Namespace) applyNodeQueries(spec Spec) (changes int, err error) {
 	}
 	err = errors.Join(err, q.remove(unused))
 
-	if q.current = err == nil; !q.current {
+	q.current = err == nil
+	if !q.current {
 		return changes, fmt.Errorf("%w: %w", queryfilter.ErrNotApplied, explain(err))
 	}
 	q.spec = Spec{Mode: spec.Mode, Interfaces: spec.Interfaces, ResolverBackends: spec.ResolverBackends, Queries: spec.Queries}

@@ -122,7 +122,8 @@ func (g *Guards) commit(b *nft.Batch) error {
 	g.commitMerged(all)
 
 	g.mu.Lock()
-	if g.busy = len(g.waiting) > 0; g.busy {
+	g.busy = len(g.waiting) > 0
+	if g.busy {
 		g.waiting[0].done <- errCommitNext
 	}
 	g.mu.Unlock()

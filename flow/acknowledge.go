@@ -14,7 +14,8 @@ func (g *Graph) Acknowledge(e *Edge, at time.Time) bool {
 	defer g.mu.Unlock()
 	n := g.edges[e.Key]
 	if n == nil {
-		if n, _ = g.createLocked(e.Key, true); n == nil { // like a request, it is not merged with those of other outside hosts
+		n, _ = g.createLocked(e.Key, true)
+		if n == nil { // like a request, it is not merged with those of other outside hosts
 			return false
 		}
 		n.First, n.Last = e.First, e.Last // the copy has no counts, and expires with the original

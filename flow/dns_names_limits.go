@@ -86,7 +86,8 @@ func (n *Names) evictLocked(pattern string) (evicted []netip.Addr) {
 	if n.filled[pattern] == 0 {
 		return nil
 	}
-	if evicted = n.evictCandidatesLocked(pattern); evicted != nil {
+	evicted = n.evictCandidatesLocked(pattern)
+	if evicted != nil {
 		return evicted
 	}
 	n.candidates[pattern] = n.oldestLocked(pattern)

@@ -104,7 +104,8 @@ func set[T any](ix *Index, field *T, value T) bool {
 func normalAddrs(in []netip.Addr) []netip.Addr {
 	out := make([]netip.Addr, 0, len(in))
 	for _, a := range in {
-		if a = Normal(a); a.IsValid() {
+		a = Normal(a)
+		if a.IsValid() {
 			out = append(out, a)
 		}
 	}

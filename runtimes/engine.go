@@ -166,7 +166,8 @@ func (e engine) identify(ctx context.Context, c naming.Container, image string) 
 	if image != "" && len(c.Labels) > 0 { // a container of Podman may have only a root file system
 		exists, err = e.get(ctx, (&url.URL{Path: "/images/" + image + "/json"}).EscapedPath(), &described)
 	}
-	if c.Inherited = nil; exists {
+	c.Inherited = nil
+	if exists {
 		c.Inherited = naming.SharedKeys(c.Labels, described.Config.Labels)
 	}
 	found := foundOf(c, err)

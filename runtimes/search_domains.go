@@ -45,7 +45,8 @@ func searchList(text string) []string {
 func plainDomains(list []string) []string {
 	out := []string{}
 	for _, domain := range list[:min(len(list), maxSearchDomains)] {
-		if domain = strings.ToLower(strings.TrimSuffix(domain, ".")); plainDomain.MatchString(domain) {
+		domain = strings.ToLower(strings.TrimSuffix(domain, "."))
+		if plainDomain.MatchString(domain) {
 			out = append(out, domain)
 		}
 	}

@@ -77,7 +77,8 @@ func (env *Env) displayOfFew(name string) (display string, known bool) {
 	c := &env.directories
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if display, known = c.displayed[name]; known {
+	display, known = c.displayed[name]
+	if known {
 		return display, true
 	}
 	needsRequest := env.Kube == nil && c.ofFiles == nil && len(c.byNamespace) == 0

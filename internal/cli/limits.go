@@ -80,7 +80,8 @@ func fitsRequest(files []api.File) bool {
 func (env *Env) CheckRequestSize(files []api.File) error {
 	size := 0
 	for _, f := range files {
-		if size += env.input.counted[f.Name].bytes; size > change.MaxPolicyBytes {
+		size += env.input.counted[f.Name].bytes
+		if size > change.MaxPolicyBytes {
 			return fmt.Errorf("%s: more than %d MiB of policies with the files before it; apply them in parts",
 				f.Name, change.MaxPolicyBytes>>20)
 		}
@@ -92,7 +93,8 @@ func (env *Env) CheckRequestSize(files []api.File) error {
 func (env *Env) CheckPolicyCount(files []api.File) error {
 	count := 0
 	for _, f := range files {
-		if count += env.input.counted[f.Name].count; count > state.MaxPolicies {
+		count += env.input.counted[f.Name].count
+		if count > state.MaxPolicies {
 			return fmt.Errorf("%s: more than %d policies with the files before it, which is the limit of a node; pass fewer policies",
 				f.Name, state.MaxPolicies)
 		}

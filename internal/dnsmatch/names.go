@@ -19,7 +19,8 @@ type List struct {
 
 // NewList returns the list of patterns in the syntax of policy.MatchesName, or [ErrTooLarge].
 func NewList(patterns []string) (l List, err error) {
-	if l = listOf(patterns); !isSmall(patterns) {
+	l = listOf(patterns)
+	if !isSmall(patterns) {
 		_, err = compile(l, maxNodeEdges)
 	}
 	return l, err
@@ -193,7 +194,8 @@ func (n *nameBuilder) stateOf(p position) State {
 		place = -1
 	}
 	var isNew bool
-	if p.state, isNew = n.number(n.suffixKey.with(place, p.rests)); isNew {
+	p.state, isNew = n.number(n.suffixKey.with(place, p.rests))
+	if isNew {
 		n.pending = append(n.pending, p)
 	}
 	return p.state

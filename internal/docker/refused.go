@@ -106,7 +106,8 @@ func awaitStarts(ctx context.Context, dockerSocket, socket string, all bool, out
 	for lastProgress := time.Now(); len(waiting) > 0 && time.Since(lastProgress) < stallWait; time.Sleep(passPause) {
 		err := r.pass(ctx)
 		before := len(waiting)
-		if waiting = slices.DeleteFunc(notes(socket), r.waits); len(waiting) < before {
+		waiting = slices.DeleteFunc(notes(socket), r.waits)
+		if len(waiting) < before {
 			lastProgress = time.Now()
 		}
 		if err != nil {

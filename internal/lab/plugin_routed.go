@@ -38,7 +38,8 @@ func makeRouted(args *skel.CmdArgs, r *types100.Result) error {
 	r.Interfaces[0] = &types100.Interface{Name: name}
 	r.Routes = nil
 	for _, ip := range r.IPs {
-		if ip.Gateway = nil; ip.Address.IP.To4() != nil {
+		ip.Gateway = nil
+		if ip.Address.IP.To4() != nil {
 			ip.Address.Mask = net.CIDRMask(32, 32)
 			err = errors.Join(err, routePodEnd(args, ip.Address))
 		}

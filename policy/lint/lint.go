@@ -160,7 +160,8 @@ func (l *linter) at(p *policy.Policy, path string) string {
 func ignored(p *policy.Policy) []string {
 	var out []string
 	for _, name := range strings.Split(p.Annotations[IgnoreAnnotation], ",") {
-		if name = strings.TrimSpace(name); name != "" {
+		name = strings.TrimSpace(name)
+		if name != "" {
 			out = append(out, name)
 		}
 	}

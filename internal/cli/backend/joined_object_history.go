@@ -178,7 +178,8 @@ func (b *Cluster) joinRecords(ctx context.Context, page *api.Records) {
 			if j := slices.IndexFunc(commands, func(c *cause) bool { return c.made(r.Number, r.Time) }); j >= 0 {
 				causes = commands[j : j+1]
 			}
-			if causes = slices.Compact(causes); len(causes) == 1 && causes[0] != nil {
+			causes = slices.Compact(causes)
+			if len(causes) == 1 && causes[0] != nil {
 				r.Number, r.Who = causes[0].Number, cmp.Or(causes[0].Who, r.Who)
 				numbers[rowKey{node, r.Time.UnixMilli()}] = r.Number
 			}

@@ -138,7 +138,8 @@ func (b *Cluster) modesByCommand(ctx context.Context, services []string) (map[st
 	rows, err := b.daemon.Modes(ctx)
 	modes := map[string]string{}
 	for _, m := range rows {
-		if m = withoutResponse(m); m.ByCommand && (slices.Contains(services, m.Service) || slices.Contains(services, allServices)) {
+		m = withoutResponse(m)
+		if m.ByCommand && (slices.Contains(services, m.Service) || slices.Contains(services, allServices)) {
 			modes[m.Service] = m.Mode
 		}
 	}

@@ -86,7 +86,8 @@ type directResult struct {
 }
 
 func decodeOutcome(node string, output []byte, err error) (r directResult) {
-	if r.err = err; err == nil {
+	r.err = err
+	if err == nil {
 		r.err = json.Unmarshal(output, &r.Outcome)
 	}
 	if node != "" {

@@ -41,7 +41,8 @@ func (a *app) listOtherChanges(ctx context.Context, limit int) {
 		a.Sanitize(&page)
 		changes = append(slices.DeleteFunc(page.Changes, func(c api.RecordedChange) bool { return c.Number != 0 }), changes...)
 		rows = a.otherChangeRows(changes, namespace, limit)
-		if q.Page = page.Next; q.Page.IsZero() {
+		q.Page = page.Next
+		if q.Page.IsZero() {
 			break
 		}
 	}

@@ -106,7 +106,8 @@ func (r *StatusResult) addReleases(p cli.Platform, list []api.Quarantine) {
 		}
 		n.Advice = append(n.Advice, release)
 	}
-	if n.Count = len(n.Advice); n.Count > 0 {
+	n.Count = len(n.Advice)
+	if n.Count > 0 {
 		r.Notices = append(r.Notices, n)
 	}
 }
@@ -118,7 +119,8 @@ func (r *StatusResult) addReadmissions(p cli.Platform) {
 			n.Advice = append(n.Advice, advice.Advice{Command: p.Invoked(command.ReadmitNode(m.Node).String()), Purpose: advice.Readmit})
 		}
 	}
-	if n.Count = len(n.Advice); n.Count > 0 {
+	n.Count = len(n.Advice)
+	if n.Count > 0 {
 		r.Notices = append(r.Notices, n)
 	}
 }

@@ -121,7 +121,8 @@ func lineOf(p policy.Policy) int {
 // hasRest reports whether the file has more than separated policies and comments.
 func (c *content) hasRest() bool {
 	for row := range bytes.Lines(c.rest) {
-		if row = bytes.TrimSpace(bytes.TrimPrefix(row, []byte(marker))); len(row) > 0 && row[0] != '#' {
+		row = bytes.TrimSpace(bytes.TrimPrefix(row, []byte(marker)))
+		if len(row) > 0 && row[0] != '#' {
 			return true
 		}
 	}

@@ -22,7 +22,8 @@ func (r *run) withdrawRefused(ctx context.Context) (rollout.Plan, error) {
 	r.Report.Steps = []*rollout.Step{step}
 	err = r.take(ctx, r.Report.Steps)
 	taken := r.Report.Plan
-	if r.Report = rollout.NewReport(); err != nil {
+	r.Report = rollout.NewReport()
+	if err != nil {
 		return taken, err
 	}
 	return taken, r.refresh(ctx)

@@ -105,7 +105,8 @@ func composeDetails(files composeGroup, rendered bool, unset unsetVariables) (de
 	size := 0
 	services := map[string]bool{}
 	for _, f := range files {
-		if size += len(f.Data); size > maxComposeFile {
+		size += len(f.Data)
+		if size > maxComposeFile {
 			return details, errLargeCompose(f.Name)
 		}
 		if f.values > maxComposeValues {

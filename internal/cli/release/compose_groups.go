@@ -51,7 +51,8 @@ func outlineCompose(f api.File) (out composeFile, isCompose bool) {
 		if root == nil {
 			continue
 		}
-		if out.values = max(out.values, countValues(root)); out.values > maxComposeValues { // takeProject refuses it
+		out.values = max(out.values, countValues(root))
+		if out.values > maxComposeValues { // takeProject refuses it
 			has := func(key string) bool { return manifest.Value(root, key) != nil }
 			out.includes = out.deploys() || !has("kind") && slices.ContainsFunc(composeKeys, has)
 			return out, out.includes

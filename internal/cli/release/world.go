@@ -51,7 +51,8 @@ func FromFiles(m *Manifests) (w *World, err error) {
 	}
 
 	w.unknowns = nil // they are not about the release
-	if w.stateless = len(w.workloads) == 0; w.stateless {
+	w.stateless = len(w.workloads) == 0
+	if w.stateless {
 		w.lacks(`only the calls within the release are checked; add the output of "bulkhead workloads -o json" to --in-force`)
 	}
 	return w, nil

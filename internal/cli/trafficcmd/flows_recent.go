@@ -85,7 +85,8 @@ func sumWith(candidates []*sum, f *api.Flow) (found *sum) {
 		if s.Count < f.Count || s.Time.After(f.Time) || at.Sub(s.Last) > sameRow {
 			continue
 		}
-		if found = s; !at.After(s.Last) {
+		found = s
+		if !at.After(s.Last) {
 			break
 		}
 	}

@@ -126,7 +126,8 @@ func (a *app) withdraw(ctx context.Context, req api.ReviewRequest, edges []api.H
 		return nil, ""
 	}
 
-	if req.Change = result.Change; req.Change != 0 {
+	req.Change = result.Change
+	if req.Change != 0 {
 		if _, err := a.Client().Decide(context.WithoutCancel(ctx), req); err != nil {
 			a.Warn("an undo would restore the rules, but keep the refusal: %s", quote.Text(err.Error()))
 		}

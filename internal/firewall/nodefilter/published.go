@@ -110,7 +110,8 @@ func (f *Filter) republish(lists ...[]Port) {
 		isKnown := true
 		for _, b := range bindings[s] {
 			elements = append(elements, b.elements()...)
-			if isKnown = isKnown && b.w.access != nil; b.stopsNode() {
+			isKnown = isKnown && b.w.access != nil
+			if b.stopsNode() {
 				front = []element{frontElement(s)}
 			}
 		}

@@ -105,7 +105,8 @@ func (f *Filter) Set(e ruleset.QueryEntry, k Kernel) (changes int, err error) {
 
 	var t *table
 	err = untilCurrent(func() error {
-		if t = f.current(e.Layout); t == nil {
+		t = f.current(e.Layout)
+		if t == nil {
 			t = newTable(e.Layout, k)
 		}
 		changes, err = f.put(t, e)

@@ -18,7 +18,8 @@ import (
 func (s Family) resolverSets(spec Spec) []*nft.Set {
 	var addrs []netip.Addr
 	for _, a := range spec.Resolvers {
-		if a = identity.Normal(a); !a.IsLoopback() {
+		a = identity.Normal(a)
+		if !a.IsLoopback() {
 			addrs = append(addrs, a)
 		}
 	}

@@ -86,7 +86,8 @@ func (f *InFlight) Next(changes []nft.Change) (wait bool) {
 		}
 	}
 
-	if wait = (more && f.less) || (less && f.more); wait {
+	wait = (more && f.less) || (less && f.more)
+	if wait {
 		*f = InFlight{}
 	}
 

@@ -38,7 +38,8 @@ func (s Family) fewBlocks(entries policy.List) (_ inlineBlocks, few bool) {
 		}
 		list = appendInterval(list, e)
 	}
-	if list = disjoint(list); len(list) > MaxInlineBlocks {
+	list = disjoint(list)
+	if len(list) > MaxInlineBlocks {
 		return "", false
 	}
 

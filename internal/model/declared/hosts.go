@@ -151,10 +151,12 @@ func (c clusterDNS) lookup(host string) (s *identity.KubeService, qualified, ofP
 	host, _, absolute := strings.Cut(host+".", ".svc.") // the added dot lets a final ".svc" match too
 	host = strings.TrimRight(host, ".")
 	_, parent, _ := strings.Cut(host, ".")
-	if s = cmp.Or(c.services[host], c.services[parent]); s != nil || absolute {
+	s = cmp.Or(c.services[host], c.services[parent])
+	if s != nil || absolute {
 		return s, true, c.services[host] == nil
 	}
-	if s = c.services[host+"."+c.namespace]; s != nil {
+	s = c.services[host+"."+c.namespace]
+	if s != nil {
 		return s, false, false
 	}
 	return c.services[parent+"."+c.namespace], false, true

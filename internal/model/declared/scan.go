@@ -286,7 +286,8 @@ func (s *scanner) host(word string, wholeValue bool) {
 		m.hint = m.hint || !m.isHost()
 	case strings.HasPrefix(after, ":") || strings.HasPrefix(after, " ") && m.scheme == "": // also "nc HOST PORT"
 		digits := leadingWord(after[1:])
-		if m.port = ParsePort(digits); m.port != 0 {
+		m.port = ParsePort(digits)
+		if m.port != 0 {
 			s.at += 1 + len(digits)
 		} else if after[0] == ':' { // a prefix such as "jdbc:", or a user whose password is not escaped
 			if m.scheme != "" {

@@ -139,7 +139,8 @@ func (e *end) classify(peer *effect.Party, r policy.Ruling) (out []share) {
 	e.prepare()
 	rest := r.Ports
 	take := func(why explanation, ports portset.Set) {
-		if ports = rest.And(ports); len(ports) > 0 {
+		ports = rest.And(ports)
+		if len(ports) > 0 {
 			out = append(out, share{why, ports})
 			rest = rest.Without(ports)
 		}

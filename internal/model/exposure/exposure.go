@@ -180,7 +180,8 @@ func (s *survey) generate() (*policy.Set, error) {
 func (s *survey) describe(service identity.Service, details bool) (out *api.ServiceExposure, worst permission) {
 	out = &api.ServiceExposure{Service: service.String(), Mode: s.State.Modes.Of(service).String(), Limits: s.limitsOf(service)}
 	out.Lookups = s.lookupsOf(service)
-	if out.OpenToNode = s.opensToNode(service); details {
+	out.OpenToNode = s.opensToNode(service)
+	if details {
 		out.NodeClients = s.nodeClientsOf(service)
 	}
 	var all []permission

@@ -61,7 +61,8 @@ func (s *survey) countPairs(rows map[identity.Service]*api.ServiceExposure, r ap
 			m.ingress = append(m.ingress, s.end(p, policy.Ingress).gate())
 			m.egress = append(m.egress, s.end(p, policy.Egress).gate())
 		}
-		if m.counted = !isProject || m.row != nil || s.Services.Contains(r.Namespace, service); m.counted {
+		m.counted = !isProject || m.row != nil || s.Services.Contains(r.Namespace, service)
+		if m.counted {
 			counted++
 			if m.row == nil {
 				others++

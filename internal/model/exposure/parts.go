@@ -182,7 +182,8 @@ func (f *finding) examine(e *end, x *part) {
 }
 
 func (f *finding) examinePeer(e *end, x *part, peer *effect.Party, ports portset.Set) {
-	if ports = ports.Without(e.implicit.Allowed(peer)); len(ports) == 0 {
+	ports = ports.Without(e.implicit.Allowed(peer))
+	if len(ports) == 0 {
 		return
 	}
 	// Whoever may create a pod in another namespace can give it any label.

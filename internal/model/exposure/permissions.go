@@ -169,7 +169,8 @@ func (l *listing) addPeer(peer *effect.Party, inherited portset.Set) {
 		inherited = inherited.Without(u.port)
 	}
 	for _, r := range l.rulingsFor(peer) {
-		if r.Ports = r.Ports.Without(inherited); r.Allow && len(r.Ports) > 0 {
+		r.Ports = r.Ports.Without(inherited)
+		if r.Allow && len(r.Ports) > 0 {
 			for _, x := range l.classify(peer, r) {
 				l.add(peer.String(), r.Rule, x, l.survey.widthOf(peer))
 			}

@@ -35,7 +35,8 @@ func FoldGaps(gaps []api.Gap) []api.Gap {
 				out = append(out, g)
 				continue
 			}
-			if g.OtherNodes += out[last].OtherNodes; g.Node != out[last].Node {
+			g.OtherNodes += out[last].OtherNodes
+			if g.Node != out[last].Node {
 				g.OtherNodes++
 			}
 			if g.Workload != out[last].Workload {
@@ -43,7 +44,8 @@ func FoldGaps(gaps []api.Gap) []api.Gap {
 			}
 			out[last] = JoinGaps(g, out[last])
 		}
-		if gaps = out; len(gaps) <= maxFoldedGaps || distance > 365*24*time.Hour {
+		gaps = out
+		if len(gaps) <= maxFoldedGaps || distance > 365*24*time.Hour {
 			return gaps
 		}
 	}

@@ -76,7 +76,8 @@ func MarkFor(p *api.Preview, intent Intent, view *identity.View) (unintended []a
 	for i := range p.Consequences {
 		c := &p.Consequences[i]
 		c.Text = Describe(*c, words.End)
-		if c.Unintended = len(Judge(p.Consequences[i:i+1], intent)) > 0; c.Unintended {
+		c.Unintended = len(Judge(p.Consequences[i:i+1], intent)) > 0
+		if c.Unintended {
 			unintended = append(unintended, *c)
 		}
 	}
@@ -105,7 +106,8 @@ func Unlisted(list []api.Consequence) []api.Consequence {
 // AlsoWarning returns a warning about the [Unlisted] ones of some consequences, if there are any. show is as for [Describe].
 func AlsoWarning(list []api.Consequence, show func(string) string) []string {
 	const maxListed = 10
-	if list = Unlisted(list); len(list) == 0 {
+	list = Unlisted(list)
+	if len(list) == 0 {
 		return nil
 	}
 	return []string{"this will also " + Enumerate(list, show, maxListed)}

@@ -63,7 +63,8 @@ func (r *reader) readCalls(ctx context.Context, q api.RecordQuery, visit func(ap
 			ask(node, node)
 		}
 	}
-	if q.Removed = len(r.removed) > 0; q.Removed {
+	q.Removed = len(r.removed) > 0
+	if q.Removed {
 		ask(api.AllNodes, "removed nodes")
 	}
 	return all

@@ -81,7 +81,8 @@ func timeline(parts []Period, since, until time.Time) (out []Period) {
 			out = extend(out, Period{since, b.at, state})
 			since = b.at
 		}
-		if active[b.state] += b.step; active[b.state] == 0 {
+		active[b.state] += b.step
+		if active[b.state] == 0 {
 			delete(active, b.state)
 		}
 	}

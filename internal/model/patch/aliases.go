@@ -84,7 +84,8 @@ func (b *Builder) allowedOrigins(client *identity.Workload, pattern string) (out
 	}
 	for _, o := range b.origins(client, pattern) {
 		var allowed bool
-		if allowed, o.reason = rules.Decide(o.name); allowed {
+		allowed, o.reason = rules.Decide(o.name)
+		if allowed {
 			out = append(out, o)
 		}
 	}

@@ -70,7 +70,8 @@ func (f *Folder) Options(view *identity.View, set *policy.Set, now time.Time) pe
 func (b *Builder) inFolder(o permit.Options) (permit.Options, error) {
 	size := 0
 	for _, f := range b.request.Folder.Files {
-		if size += len(f.Data); size > change.MaxPolicyBytes {
+		size += len(f.Data)
+		if size > change.MaxPolicyBytes {
 			return o, fmt.Errorf("%s: more than %d MiB with the files before it", f.Name, change.MaxPolicyBytes>>20)
 		}
 	}

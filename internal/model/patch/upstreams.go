@@ -34,7 +34,8 @@ func (b *Builder) offerTCP(c permit.Call) {
 	if c.Protocol != identity.UDP || c.Port != identity.DNSPort || !c.Until.IsZero() {
 		return
 	}
-	if c.Protocol = identity.TCP; !b.Writer.Passes(c) {
+	c.Protocol = identity.TCP
+	if !b.Writer.Passes(c) {
 		b.Notef("a long DNS response is requested again over TCP, which stays denied; to allow it: %s", command.Allow(c.Named()))
 	}
 }

@@ -95,7 +95,8 @@ func (e *Entry) Row() api.Generation {
 	g, _ := OfEntries([]Entry{*e}, func(Entry) bool { return true }).find(e.Number) // this log is in memory, and has it
 	out := row(g)
 	out.Changes = nil
-	if out.Message = changedNames(g); e.Message != "" {
+	out.Message = changedNames(g)
+	if e.Message != "" {
 		out.Message = strings.TrimSpace(out.Message + " (" + e.Message + ")")
 	}
 	return out

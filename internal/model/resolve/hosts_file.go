@@ -27,7 +27,8 @@ func HostsEntry(text, name string, w *identity.Workload) (found netip.Addr) {
 			continue
 		}
 		a, err := netip.ParseAddr(fields[0])
-		if a = identity.Normal(a); err != nil || a.IsLoopback() || a.IsUnspecified() || slices.Contains(w.Addrs, a) {
+		a = identity.Normal(a)
+		if err != nil || a.IsLoopback() || a.IsUnspecified() || slices.Contains(w.Addrs, a) {
 			continue
 		}
 		if !found.IsValid() || (usable(a) && !usable(found)) {

@@ -44,7 +44,8 @@ func (r *Run) NextBatch(ctx context.Context, steps []*Step) (b Batch, rest []*St
 		}
 
 		step.SetPreview(p)
-		if b.Steps = append(b.Steps, step); len(b.Steps) == 1 {
+		b.Steps = append(b.Steps, step)
+		if len(b.Steps) == 1 {
 			b.Request, b.Preview = step.Request(), p
 			b.OnlyPatch = (step.Action == Narrow || step.Action == Prune) && r.isForeign(ctx, step)
 		}
@@ -136,7 +137,8 @@ func (r *Run) addRequest(joined *api.ApplyRequest, x api.ApplyRequest) (err erro
 // UnintendedByAll returns the consequences of a preview that none of some steps intends.
 func (r *Run) UnintendedByAll(ctx context.Context, steps []*Step, p api.Preview) []api.Consequence {
 	for _, step := range steps {
-		if p.Consequences = r.Unintended(ctx, step, p); len(p.Consequences) == 0 {
+		p.Consequences = r.Unintended(ctx, step, p)
+		if len(p.Consequences) == 0 {
 			break
 		}
 	}

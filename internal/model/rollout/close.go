@@ -72,7 +72,8 @@ func (r *Run) PlanClosing(ctx context.Context) (plan Plan, first error) {
 			continue
 		}
 		step, err := part.closingStep(ctx)
-		if first = cmp.Or(first, err); err != nil {
+		first = cmp.Or(first, err)
+		if err != nil {
 			continue
 		}
 		if c := step.Change; c.Namespace != "" && r.Opts.Out == "" {

@@ -32,7 +32,8 @@ func (r *Run) Preview(ctx context.Context, step *Step) (api.Preview, error) {
 		// An edited file will replace the active policy, whichever version it started from.
 		request.Edits = nil
 		for _, e := range edits {
-			if e.Before = cmp.Or(r.Facts.active(policy.Key(e.PolicyName)), &ActivePolicy{}).YAML; e.Before != e.After {
+			e.Before = cmp.Or(r.Facts.active(policy.Key(e.PolicyName)), &ActivePolicy{}).YAML
+			if e.Before != e.After {
 				request.Edits = append(request.Edits, e)
 			}
 		}

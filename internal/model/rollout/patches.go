@@ -43,7 +43,8 @@ func (d Document) Deletes() bool { return d.Edit != nil && d.Edit.After == "" }
 func (r *Run) Patch(ctx context.Context, plan *Plan, intent api.PatchRequest) (docs []Document, p api.Patch, err error) {
 	p, err = r.Advisor.Patch(ctx, intent, r.Opts.Out)
 	plan.addNotes(&p)
-	if docs = editedAll(p.Edits); len(docs) > 0 {
+	docs = editedAll(p.Edits)
+	if len(docs) > 0 {
 		docs[0].Effect = p.Effect
 	}
 	return docs, p, err

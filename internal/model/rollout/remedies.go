@@ -56,7 +56,8 @@ func (r *Run) blockerFor(ctx context.Context, step *Step, p *api.Preview, servic
 		b.Remedies = remedies(f.Suggest(advice.Enforce, command.Mode(c.Service, enforceMode), c.Service))
 	case isolates, restrictsLookups, closesNode:
 		b.Reason = "its policy would also " + would + ", which has its labels; protect that one too"
-		if b.IfGone = f.isStopped(service) && !f.Team; b.IfGone { // a team cannot forget a service
+		b.IfGone = f.isStopped(service) && !f.Team
+		if b.IfGone { // a team cannot forget a service
 			b.Remedies = f.forgetting(service)
 		} else if !r.Opts.Selects(c.Service) {
 			both := r.within(command.Protect(service, c.Service), func(name string) bool { return name == service || name == c.Service })

@@ -25,7 +25,8 @@ func (r *Run) TrialStep(until time.Time) (*Step, error) {
 			return nil, err
 		}
 		t = trial.Trial{Service: service, Until: until, ClusterWide: !r.Facts.Team, Clients: true}
-		if t.Clients = r.Facts.needsClients(t); t.Clients {
+		t.Clients = r.Facts.needsClients(t)
+		if t.Clients {
 			step.Scope = append(step.Scope, r.Facts.Words.Service(service)+" is new, so it may also be called on all ports, even from outside")
 		}
 		policies := t.Policies()
@@ -93,7 +94,8 @@ func (f *Facts) trialScope(t trial.Trial, services []string) []string {
 		}
 	}
 	for _, service := range services {
-		if service = f.Words.Name(service); !slices.Contains(known, service) {
+		service = f.Words.Name(service)
+		if !slices.Contains(known, service) {
 			hint := nearest.Hint(service, known, "policy simulate shows the services of a manifest")
 			out = append(out, fmt.Sprintf("%s does not exist yet, and the trial applies to that exact name; %s", quote.Text(service), hint))
 		}

@@ -68,7 +68,8 @@ func warnings(gaps []gap) []string {
 		}
 	}
 
-	if out = ordered.Union(out); len(out) > maxWarnings {
+	out = ordered.Union(out)
+	if len(out) > maxWarnings {
 		out = append(out[:maxWarnings-1], fmt.Sprintf("%s%d more verdicts can be wrong", prefix, len(out)-maxWarnings+1))
 	}
 	return out
@@ -86,7 +87,8 @@ func transient(gaps []gap) *api.Effect {
 		if listed[key] {
 			continue
 		}
-		if out.Truncated = len(out.Changes) == maxTransient; out.Truncated {
+		out.Truncated = len(out.Changes) == maxTransient
+		if out.Truncated {
 			break
 		}
 		listed[key] = true

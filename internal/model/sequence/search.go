@@ -51,7 +51,8 @@ func (s *search) moveTo(writes []write) (left int) {
 	}
 	left = len(s.objects)
 	for _, w := range writes {
-		if w.at = w.to; w.to == after {
+		w.at = w.to
+		if w.to == after {
 			left--
 		}
 	}

@@ -79,7 +79,8 @@ func (snap *Policies) At(at time.Time) (*Policies, error) {
 	if n := len(snap.Expiries); snap.Ended(at) < n {
 		next.permanent = snap.Full.At(snap.Expiries[n-1].At)
 	}
-	if next.carriers = newCarriers(next.Set); next.carriers.equal(snap.carriers) {
+	next.carriers = newCarriers(next.Set)
+	if next.carriers.equal(snap.carriers) {
 		next.carriers = snap.carriers // so that Modes.Under changes nothing
 	}
 	var err error

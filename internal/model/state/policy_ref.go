@@ -79,7 +79,8 @@ func ParseStored(ref PolicyRef, file, text string) (policy.Policy, error) {
 // ReplacedBy returns the key of the policy that a shadow stands for because its name has [policy.ShadowSuffix], or else the
 // shadow's own key and false. An address group keeps its name, because other policies refer to it.
 func ReplacedBy(shadow policy.Key) (active policy.Key, hasSuffix bool) {
-	if active = shadow; shadow.Kind != policy.KindAddressGroup {
+	active = shadow
+	if shadow.Kind != policy.KindAddressGroup {
 		active.Name, hasSuffix = strings.CutSuffix(shadow.Name, policy.ShadowSuffix)
 	}
 	return active, hasSuffix

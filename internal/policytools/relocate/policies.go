@@ -57,7 +57,8 @@ func (m Map) Policies(list []policy.Policy) (out []policy.Policy, notes []string
 	if err != nil {
 		return nil, nil, err
 	}
-	if problems = append(x.problems, problems...); len(problems) > 0 {
+	problems = append(x.problems, problems...)
+	if len(problems) > 0 {
 		return nil, nil, ambiguous(problems)
 	}
 

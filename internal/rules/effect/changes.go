@@ -43,7 +43,8 @@ func (u *Universe) PodsOf(c Change, now time.Time) iter.Seq[*Party] {
 			if !p.IsService() || isExcepted || callsItself || u.isGone(p, now) {
 				continue
 			}
-			if found = true; !yield(p) {
+			found = true
+			if !yield(p) {
 				return
 			}
 		}

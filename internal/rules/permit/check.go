@@ -155,7 +155,8 @@ func (w *Writer) matchedRulesAt(s *side, subject *effect.Party, set *policy.Set)
 		meant := scope.ByFamily(peer)
 		for family, list := range actual.ByFamily(peer) {
 			for _, r := range list {
-				if r.Ports = r.Ports.And(effect.AllowedBy(meant[family])); len(r.Ports) > 0 {
+				r.Ports = r.Ports.And(effect.AllowedBy(meant[family]))
+				if len(r.Ports) > 0 {
 					out = append(out, matchedRule{r, s.direction, s.isRange() && peer.Name != s.other.String() && peer.String() != s.other.String()})
 				}
 			}

@@ -21,7 +21,8 @@ func AsShadow(text string) (string, error) {
 	if p == nil {
 		return text, err
 	}
-	if p.Shadow = true; !p.Native() { // it has no field for its mode
+	p.Shadow = true
+	if !p.Native() { // it has no field for its mode
 		p.Annotations = labels.Merge(p.Annotations, labels.Set{policy.ModeAnnotation: policy.ModeShadow})
 	}
 	return policytext.Rewrite(text, *p)

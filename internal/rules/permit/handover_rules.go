@@ -63,7 +63,8 @@ func (h *Handover) copies(s *side, p *policy.Policy, rule policy.Rule) (out []ca
 		plain := policy.Rule{Peers: part.Peers, Ports: part.Ports}
 		ofPods := x.Peer != nil && x.Peer.Kind() == policy.PeerPods
 		if x.Peer != nil && !ofPods {
-			if plain.Peers, copied.wider = h.addressesOf(s, *x.Peer); len(plain.Peers) == 0 {
+			plain.Peers, copied.wider = h.addressesOf(s, *x.Peer)
+			if len(plain.Peers) == 0 {
 				continue
 			}
 		}

@@ -117,9 +117,12 @@ func (w *Writer) addToList(client *identity.Workload, pattern string) error {
 	}
 	if len(own) > 0 {
 		p = own[0]
-	} else if p = w.newList(client, before); p == nil {
-		return fmt.Errorf("only some %ss of %s are restricted; add the name to spec.lookups.names of their policy",
-			w.universe.Words.Pod(), w.nameOf(client))
+	} else {
+		p = w.newList(client, before)
+		if p == nil {
+			return fmt.Errorf("only some %ss of %s are restricted; add the name to spec.lookups.names of their policy",
+				w.universe.Words.Pod(), w.nameOf(client))
+		}
 	}
 
 	next := withRefusals(*p, func(refused []string) []string { return withoutIncluded(refused, pattern) })

@@ -139,7 +139,8 @@ func (w *Writer) outsideBlocks(s *side) (out []*effect.Party) {
 // matchedRulesFor returns the permanent rules that decide the ports of a side and one outside host.
 func (w *Writer) matchedRulesFor(s *side, host *effect.Party) (out []matchedRule) {
 	for _, r := range w.allPortsFor(s, host) {
-		if r.Ports = r.Ports.And(s.ports); len(r.Ports) > 0 {
+		r.Ports = r.Ports.And(s.ports)
+		if len(r.Ports) > 0 {
 			out = append(out, r)
 		}
 	}

@@ -31,7 +31,8 @@ func (w *Writer) narrowing(intent func() error) (edits []Edit, err error) {
 	start := w.draft
 	err = intent()
 	next := w.draft
-	if w.draft = start; err != nil {
+	w.draft = start
+	if err != nil {
 		return nil, err
 	}
 

@@ -113,10 +113,12 @@ func mergePolicies(base, changed, current *policy.Policy) (_ *policy.Policy, con
 		return nil, "spec"
 	}
 	out.Spec = frame
-	if out.Spec.Ingress, ok = mergeRules(base, changed, current, policy.Ingress); !ok {
+	out.Spec.Ingress, ok = mergeRules(base, changed, current, policy.Ingress)
+	if !ok {
 		return nil, "ingress rules"
 	}
-	if out.Spec.Egress, ok = mergeRules(base, changed, current, policy.Egress); !ok {
+	out.Spec.Egress, ok = mergeRules(base, changed, current, policy.Egress)
+	if !ok {
 		return nil, "egress rules"
 	}
 	out.Spec.PolicyTypes = current.Spec.PolicyTypes
@@ -129,7 +131,8 @@ func mergePolicies(base, changed, current *policy.Policy) (_ *policy.Policy, con
 	}
 
 	out.Labels, _ = mergeMaps(base.Labels, changed.Labels, current.Labels)
-	if out.Annotations, ok = mergeMaps(base.Annotations, changed.Annotations, current.Annotations); !ok {
+	out.Annotations, ok = mergeMaps(base.Annotations, changed.Annotations, current.Annotations)
+	if !ok {
 		return nil, "annotations"
 	}
 	table := reasons.Of(current)

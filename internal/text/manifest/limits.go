@@ -77,10 +77,12 @@ func (b *Budget) Add(name string, text []byte) error {
 		}
 		return fmt.Errorf("%s: more than %d %s with the files before it; pass fewer objects", name, limit, what)
 	}
-	if b.bytes += len(text); b.bytes > MaxInputBytes {
+	b.bytes += len(text)
+	if b.bytes > MaxInputBytes {
 		return exceeds(MaxInputBytes>>20, "MiB")
 	}
-	if b.values += countValues(text); b.values > maxInputValues {
+	b.values += countValues(text)
+	if b.values > maxInputValues {
 		return exceeds(maxInputValues, "values")
 	}
 	if bytes.Count(text, []byte("\n---"))+bytes.Count(text, []byte("\n...")) > 2*maxInputObjects { // too many to split
@@ -92,7 +94,8 @@ func (b *Budget) Add(name string, text []byte) error {
 	}
 	for _, d := range Split(text) {
 		objects, ofItems, _ := d.objects()
-		if b.objects += len(objects); b.objects > maxInputObjects {
+		b.objects += len(objects)
+		if b.objects > maxInputObjects {
 			return exceeds(maxInputObjects, "objects")
 		}
 		for _, s := range objects {
@@ -186,7 +189,8 @@ func firstValue(object []byte, key string) string {
 			return ""
 		}
 		object = rest
-		if rest, found = bytes.CutPrefix(bytes.TrimLeft(rest, `"' `), []byte(":")); found {
+		rest, found = bytes.CutPrefix(bytes.TrimLeft(rest, `"' `), []byte(":"))
+		if found {
 			word := bytes.TrimLeft(rest[:min(len(rest), longest)], `"' `)
 			if end := bytes.IndexAny(word, "\"', }\r\n"); end >= 0 {
 				word = word[:end]

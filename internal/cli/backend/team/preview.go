@@ -44,7 +44,8 @@ func (g *Graphs) Preview(ctx context.Context, r api.ApplyRequest) (api.Preview, 
 	}
 	gaps := slices.Concat(n.gaps, addressGroups(slices.Concat(n.policies, p.Given)))
 	out := impact.Of(&p, &impact.Evidence{View: n.view, Edges: n.used(), Unseen: n.unseen, LookedUp: n.lookedUp, Gaps: gaps, World: n.world}, n.name)
-	if out.Effect = impact.Permissions(&p, n.view); out.Effect != nil {
+	out.Effect = impact.Permissions(&p, n.view)
+	if out.Effect != nil {
 		out.Effect.Overridable = len(out.Effect.Changes) > 0
 	}
 	impact.Mark(&out, r, n.view)

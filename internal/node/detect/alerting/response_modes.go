@@ -135,7 +135,8 @@ func (am *Manager) raiseMode(ctx context.Context, rule *config.Response, service
 	r := state.Response{Service: service, Alert: a.ID, Node: am.cfg.Node}
 	var skipped string
 	edit := func(p *desired.Plan) error {
-		if skipped = reasonToSkip(p.Modes, service); skipped != "" {
+		skipped = reasonToSkip(p.Modes, service)
+		if skipped != "" {
 			return desired.ErrSkip
 		}
 		r.Began = am.now()

@@ -33,7 +33,8 @@ func (am *Manager) endModes(ctx context.Context) {
 			continue
 		}
 		err := am.desired.Update(ctx, desired.CauseMode, func(p *desired.Plan) error {
-			if p.Modes = p.Modes.WithoutResponses(func(o state.Response) bool { return o == r }); p.Modes == p.ModesBefore {
+			p.Modes = p.Modes.WithoutResponses(func(o state.Response) bool { return o == r })
+			if p.Modes == p.ModesBefore {
 				return desired.ErrSkip // a user or another node was faster
 			}
 			p.Message = "end of the response to alert " + r.Alert

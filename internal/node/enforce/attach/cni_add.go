@@ -126,7 +126,8 @@ func (h *Handler) prepare(ctx context.Context, a attachment) (p *plan, err error
 		h.nameByRuntime(&p.record, req, a.container.Found)
 	}
 	describeByEngine(&p.record, a.container)
-	if p.record.Search = runtimes.SearchDomains(p.record.ID, req.RuntimeConfig); p.record.Search == nil {
+	p.record.Search = runtimes.SearchDomains(p.record.ID, req.RuntimeConfig)
+	if p.record.Search == nil {
 		p.record.Search = a.container.Search
 	}
 	p.unresolved = findResolvers(&p.record, a.container.Source)

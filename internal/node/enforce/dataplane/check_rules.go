@@ -22,7 +22,8 @@ func (dp *Manager) CheckRules(ctx context.Context) (out []api.RuleProblem) {
 
 		problem := api.RuleProblem{Node: dp.cfg.Node, Workload: w.String(), Reason: err.Error()}
 		var drift *firewall.Drift
-		if problem.Differs = errors.As(err, &drift); problem.Differs {
+		problem.Differs = errors.As(err, &drift)
+		if problem.Differs {
 			problem.Reason = drift.What[0]
 			tamperOwner{w}.Wake()
 		}

@@ -150,7 +150,8 @@ func (dp *Manager) Report(id string, r flow.Record) {
 		if replaced := w.countedPeers.note(dp.index, &r); replaced {
 			w.schedule("replaced peer")
 		}
-		if r, report = w.withSharedDenials(r); report {
+		r, report = w.withSharedDenials(r)
+		if report {
 			r, report = w.withNodeAccess(r)
 		}
 		if client := w.deniedClient(r); client != nil { // as the filter on the client's node would report it

@@ -31,7 +31,8 @@ func (dp *Manager) ActiveRules() state.Report {
 		}
 		active := w.Active()
 		rules := state.Rules{Mode: active.Spec.Mode}
-		if rules.Problem = w.problem(active, now); rules.Problem == "" {
+		rules.Problem = w.problem(active, now)
+		if rules.Problem == "" {
 			rules.Policies = digest.Of(active.policies, indexed)
 			rules.Lookups = state.LookupsDigest(active.policies, indexed)
 			wanted := now.SetOf(w.id)

@@ -119,7 +119,8 @@ func (dp *Manager) Restore() error {
 		}
 		w := dp.prepare(dp.recheck(r))
 		w.adopted = true
-		if w.interrupted = dp.records.copies.Incomplete(w.cookie); w.interrupted {
+		w.interrupted = dp.records.copies.Incomplete(w.cookie)
+		if w.interrupted {
 			dp.records.markIncomplete(w.id, w.cookie)
 		}
 		w.names.Restore(learned[w.id], left[w.id])

@@ -141,7 +141,8 @@ func (st *State) updateKept(added ...gossip.ID) {
 		return known && st.agrees(rec)
 	})
 	slices.SortFunc(kept, CompareIDs)
-	if kept = slices.Compact(kept); slices.Equal(kept, next.Kept) {
+	kept = slices.Compact(kept)
+	if slices.Equal(kept, next.Kept) {
 		return
 	}
 

@@ -153,7 +153,8 @@ func (st *State) SetNamespaceQuarantines(namespace, annotation string) {
 		who = list[i].Who
 	}
 	st.refreshQuarantinesLocked(store.DaemonAuthor) // an expiry is not that author's change
-	if q.namespaces[namespace] = list; len(list) == 0 {
+	q.namespaces[namespace] = list
+	if len(list) == 0 {
 		delete(q.namespaces, namespace)
 	}
 	st.refreshQuarantinesLocked(who)

@@ -88,7 +88,8 @@ func isWritten(at string, pid int, pids []int, path string, exe, root file, end 
 	started := root.born
 	if node, _ := statFile(unix.AT_FDCWD, "/proc/1/root"); layers == nil || started.IsZero() || node.device == root.device {
 		var found bool
-		if started, found = containerStart(pid, pids, end); !found {
+		started, found = containerStart(pid, pids, end)
+		if !found {
 			return false
 		}
 	}

@@ -96,7 +96,8 @@ func (s *Store) changesOf(ctx context.Context, calls []api.Flow) (out []api.Reco
 			times = append(times, milli(c.ChangedAt))
 		}
 	}
-	if times = ordered.Union(times); len(times) == 0 {
+	times = ordered.Union(times)
+	if len(times) == 0 {
 		return nil, nil
 	}
 	conditions := during(api.RecordChanges, time.UnixMilli(slices.Min(times)), time.UnixMilli(slices.Max(times)), Nodes{})
@@ -118,7 +119,8 @@ func appendGap(list []api.Gap, f *history.Filter, g api.Gap) []api.Gap {
 	if !f.Gap(&g) {
 		return list
 	}
-	if list = append(list, g); len(list)%(4*history.MaxGaps) == 0 {
+	list = append(list, g)
+	if len(list)%(4*history.MaxGaps) == 0 {
 		return history.FoldGaps(list)
 	}
 	return list

@@ -127,7 +127,8 @@ func newReversal(current *state.State, previous *desired.Policies, reverted []po
 func (r *reversal) remaining(e *flow.Edge) flow.Decision {
 	next := e.Decision.Modified().Add(time.Millisecond)
 	d, unapplied := r.applied(e, next), e.Decision.Unapplied
-	if d.Unapplied = unapplied; unapplied == nil {
+	d.Unapplied = unapplied
+	if unapplied == nil {
 		return d
 	}
 	if is, known := decideEdge(r.after, e); known && agrees(*unapplied, is.Verdict) {
@@ -157,7 +158,8 @@ func (r *reversal) applied(e *flow.Edge, next time.Time) flow.Decision {
 	}
 	for !d.At.IsZero() && reverses(d, was, is) {
 		lapsed := d
-		if d, _ = d.Without(d.Change, next); d.At.IsZero() && d.Earlier == nil {
+		d, _ = d.Without(d.Change, next)
+		if d.At.IsZero() && d.Earlier == nil {
 			d.Earlier = &lapsed
 		}
 	}

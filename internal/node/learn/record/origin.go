@@ -48,7 +48,8 @@ func (r *Recorder) unrecordedLocked(kind string, joined bool) (out []api.Gap) {
 		return []api.Gap{g}
 	}
 	for service, workload := range r.origin.Found {
-		if g.Service, g.Workload, g.Time = service, workload, r.origin.Started[service]; g.Time.Before(g.Last) {
+		g.Service, g.Workload, g.Time = service, workload, r.origin.Started[service]
+		if g.Time.Before(g.Last) {
 			out = append(out, g)
 		}
 	}

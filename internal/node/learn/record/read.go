@@ -167,7 +167,8 @@ func (s *scanner) gapsOf(filter *history.Filter, node string) (out []api.Gap) {
 		if g.Last.After(filter.Until) {
 			g.Last = filter.Until
 		}
-		if out = append(out, g); len(out) >= 2*history.MaxGaps {
+		out = append(out, g)
+		if len(out) >= 2*history.MaxGaps {
 			out = history.MergeGaps(out)
 		}
 	}

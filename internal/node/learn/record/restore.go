@@ -104,7 +104,8 @@ func replay(s *desired.Snapshot, changes []api.RecordedChange) (after *desired.S
 				delete(byRef, ref)
 			case e.What == "created" || e.What == "changed":
 				p, ok := parseEdit(e, e.After)
-				if exact = exact && ok; ok {
+				exact = exact && ok
+				if ok {
 					byRef[ref] = state.Policy{Policy: p, From: byRef[ref].From, Applied: c.Time}
 				}
 			}

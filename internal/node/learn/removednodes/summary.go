@@ -63,7 +63,8 @@ func (s summary) extended(ctx context.Context, source History, from, now time.Ti
 			s.add(p.Service, state{p.Protection, p.Mode, p.Ingress, p.Egress, p.AnyClient}, p.Time, ordered.Earlier(p.Last, now))
 		}
 		for _, g := range page.Gaps {
-			if g.Count = 0; g.Service == "" {
+			g.Count = 0
+			if g.Service == "" {
 				s.Gaps = append(s.Gaps, g)
 			} else {
 				s.add(g.Service, unconfirmed("a gap in the record of a removed node: "+g.Reason), g.Time, g.Last)

@@ -58,7 +58,8 @@ func decodeSink(name, key string, item *yaml.Node) (c sink.Config, errs []error)
 		urls[kind] = new(string)
 		fields[kind] = urls[kind]
 	}
-	if errs = decodeFields(name, key+".", item, fields); len(errs) > 0 {
+	errs = decodeFields(name, key+".", item, fields)
+	if len(errs) > 0 {
 		return c, errs
 	}
 	valueNodes := map[string]*yaml.Node{} // the value of each key, for the position in errors

@@ -48,7 +48,8 @@ func (q *Service) AlertChange(ctx context.Context, r api.AlertChangeRequest) (ap
 		Effect:    &p.Effect,
 		Decisions: change.DecisionsOf(&request, &p),
 	}
-	if out.Releases = p.Releases; len(out.Releases) > 0 {
+	out.Releases = p.Releases
+	if len(out.Releases) > 0 {
 		out.Notes = append(out.Notes, "this ends the quarantine of "+q.Alerting.NamesOf(out.Releases))
 	}
 	for _, e := range p.Edits {

@@ -106,7 +106,8 @@ func (q *Service) resolveEnds(ctx context.Context, services *directory.Directory
 
 	servers, isHost, err := q.resolveServers(services, clients[0], host, *r, protocol, notes)
 	if err != nil {
-		if servers, _ = resolve.Host(view, r.Server); servers == nil {
+		servers, _ = resolve.Host(view, r.Server)
+		if servers == nil {
 			return callEnds{}, err
 		}
 		isHost = true

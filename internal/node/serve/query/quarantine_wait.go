@@ -49,7 +49,8 @@ func (q *Service) awaitQuarantine(ctx context.Context, orders []state.Quarantine
 			if lift {
 				problem, lasting = whyNotReleased(table, w, orders)
 			} else if cause != nil && ignoresOrders(table, w) {
-				if lasting = false; !requested {
+				lasting = false
+				if !requested {
 					q.Alerting.RequestQuarantine(cause, orders[0].Until)
 					requested = true
 				}

@@ -120,7 +120,8 @@ func (p *lostPart) addPeriods(page *history.Page[api.ProtectionPeriod]) {
 		stored := p.stored(&p.lives[i])
 		for _, period := range p.lives[i].Periods() {
 			for _, s := range (span{period.Time, period.Last}).without(stored) {
-				if period.Time, period.Last = s.first, s.last; p.filter.Period(&period) {
+				period.Time, period.Last = s.first, s.last
+				if p.filter.Period(&period) {
 					page.Add(period)
 				}
 			}
@@ -138,7 +139,8 @@ func (q *Service) gapsWith(p *lostPart, reported []api.Gap) []api.Gap {
 	var lost []api.Gap
 	add := func(to *[]api.Gap, g api.Gap, stored span) {
 		for _, s := range (span{g.Time, g.Last}).without(stored) {
-			if g.Time, g.Last = s.first, s.last; f.Gap(&g) {
+			g.Time, g.Last = s.first, s.last
+			if f.Gap(&g) {
 				g.Time, g.Last = ordered.Later(g.Time, f.Since), ordered.Earlier(g.Last, f.Until)
 				*to = append(*to, g)
 			}

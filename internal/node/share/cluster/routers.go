@@ -55,7 +55,8 @@ func routersEntry(addrs []netip.Addr) (e gossip.Entry, err error) {
 	for _, a := range addrs {
 		raw = append(raw, a.AsSlice())
 	}
-	if e.Key = routersKey; len(raw) > 0 {
+	e.Key = routersKey
+	if len(raw) > 0 {
 		e.Value, err = endpointCodec.Marshal(raw)
 	}
 	return e, err

@@ -73,7 +73,8 @@ var setupRules = ledger.Rules[retainedSetup]{
 }
 
 func (c *Member) keepSetup(service string, changes []string) {
-	if changes = slices.DeleteFunc(slices.Clone(changes), func(s string) bool { return s == "" }); len(changes) > 0 {
+	changes = slices.DeleteFunc(slices.Clone(changes), func(s string) bool { return s == "" })
+	if len(changes) > 0 {
 		c.setups.AddLocal(service, retainedSetup{Changes: changes, Day: c.now().UTC().Truncate(24 * time.Hour)})
 	}
 }

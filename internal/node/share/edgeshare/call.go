@@ -129,7 +129,8 @@ func (x *Index) totalLocked(c *call) (flow.Edge, bool) {
 		c.counted = sum{current: true}
 		var e flow.Edge
 		for _, r := range c.rows {
-			if e = (row{c.key, r.counts}).edge(); c.counted.admit(&e, x.rules.Accepts) {
+			e = (row{c.key, r.counts}).edge()
+			if c.counted.admit(&e, x.rules.Accepts) {
 				c.counted.add(&e)
 			}
 		}

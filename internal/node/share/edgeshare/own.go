@@ -189,7 +189,8 @@ func (o *Own) reconsiderLocked(now time.Time) {
 // publishLocked returns the description of an edge, or nil after it has put a row into a block.
 func (o *Own) publishLocked(id string, s *shared, now time.Time) []byte {
 	s.published, s.changed = sharedOf(&s.edge), false
-	if s.users = o.chooseLocked(id, s, now); s.users == nil {
+	s.users = o.chooseLocked(id, s, now)
+	if s.users == nil {
 		o.blocks.put(id)
 		return nil
 	}

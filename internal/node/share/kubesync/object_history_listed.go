@@ -87,7 +87,8 @@ func agreeOnNumbers(table *ledger.Table[listedChange], h api.ObjectHistory) api.
 
 	numbers, current := listedNumbers(h, listed), len(h.Changes)
 	ids := map[uint64][]editID{}
-	if h.Earlier = renumber(h.Earlier, numbers[current:], listed, 0, ids); len(h.Earlier) > 0 {
+	h.Earlier = renumber(h.Earlier, numbers[current:], listed, 0, ids)
+	if len(h.Earlier) > 0 {
 		h.Since = max(h.Since, h.Earlier[0].Number)
 	}
 	if current > 0 { // the list is never null

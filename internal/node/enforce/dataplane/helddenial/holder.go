@@ -110,7 +110,8 @@ func (h *Holder) Sides(s *state.State, me *identity.Workload, sides policy.Sides
 		if released(d) || len(held) == maxHeld {
 			continue
 		}
-		if d.Ports = d.Ports.Without(allowedByPeer(s, me, d)); len(d.Ports) > 0 {
+		d.Ports = d.Ports.Without(allowedByPeer(s, me, d))
+		if len(d.Ports) > 0 {
 			held = append(held, d)
 		}
 	}

@@ -87,7 +87,8 @@ func addedPeers(first, second policy.List) (out []netip.Prefix) {
 		known[e] = true
 	}
 	for _, e := range added {
-		if e.Rule = ""; !known[e] {
+		e.Rule = ""
+		if !known[e] {
 			out = append(out, e.Peer)
 		}
 	}

@@ -44,7 +44,8 @@ func (w *Watcher) targetsLocked() map[string]string {
 
 	labels := 0
 	for _, name := range slices.Sorted(maps.Keys(t.origins)) {
-		if labels += strings.Count(name, ".") + 1; labels > maxTargetLabels {
+		labels += strings.Count(name, ".") + 1
+		if labels > maxTargetLabels {
 			delete(t.origins, name)
 		}
 	}
