@@ -103,7 +103,9 @@ func (d *directory) find(name string, p *Probe) (endpoint, error) {
 		return endpoint{netns: n.NetNS, name: name, addrs: n.Known, fixed: true}, nil
 	}
 	pod := d.owned[name]
-	if a, ok := d.byVIP[name]; ok && (pod == nil || name == probe.Server && d.hasPort(a, probe)) {
+	a, isVIP := d.byVIP[name]
+	meansService := isVIP && (pod == nil || name == probe.Server && d.hasPort(a, probe))
+	if meansService {
 		return endpoint{name: name, addrs: []netip.Addr{a}, vip: true}, nil
 	}
 	if pod != nil {

@@ -139,7 +139,9 @@ func (a *app) addRecordedTexts(ctx context.Context, g *api.Generation) {
 		for _, r := range page.Changes {
 			for _, e := range r.Edits {
 				name := state.PolicyRef{Key: policy.Key{Kind: e.Kind, Namespace: e.Namespace, Name: e.Name}, Shadow: e.Shadow}.String()
-				if c := lacking[name]; c != nil && r.Number == g.Number && c.What == e.What && !e.Partial {
+				c := lacking[name]
+				isSameChange := c != nil && r.Number == g.Number && c.What == e.What
+				if isSameChange && !e.Partial {
 					c.Before, c.After = e.Before, e.After
 					delete(lacking, name)
 				}

@@ -124,7 +124,10 @@ func permissionsOf(e *api.Effect) *api.Effect {
 func (r *run) apply(ctx context.Context, b rollout.Batch, outcome *Outcome) error {
 	result, err := r.env.Apply(ctx, b.Request)
 	var refusal *api.Error
-	if step := b.Steps[0]; errors.As(err, &refusal) && refusal.Patch != "" && (step.Action == rollout.Narrow || step.Action == rollout.Prune) {
+	step := b.Steps[0]
+	needsPatch := errors.As(err, &refusal) && refusal.Patch != ""
+	removesPermissions := step.Action == rollout.Narrow || step.Action == rollout.Prune
+	if needsPatch && removesPermissions {
 		step.Patch = refusal.Patch
 		outcome.Refusal, outcome.YAML = r.env.Platform().Invoked(refusal.Message), refusal.Patch
 		r.Report.Waitf("", "the change of %s waits until its patch is applied where the policies are defined", r.policyNames(step.Change.Docs))

@@ -40,7 +40,9 @@ func (c *checker) lookups(named []dependency) []dependency {
 func (w *World) callersOfNames() map[identity.Service]bool {
 	out := map[identity.Service]bool{}
 	for _, e := range w.observed {
-		if client, err := identity.ParseService(e.Client); err == nil && len(e.Names) > 0 && e.Count > 0 && e.Verdict != api.VerdictDeny {
+		client, err := identity.ParseService(e.Client)
+		wasAllowed := e.Count > 0 && e.Verdict != api.VerdictDeny
+		if err == nil && len(e.Names) > 0 && wasAllowed {
 			out[client] = true
 		}
 	}

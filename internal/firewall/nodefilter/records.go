@@ -166,7 +166,11 @@ func (f *Filter) Read() (records []flow.Record, err error) {
 	}
 	addContainer := func(h hit) {
 		r := decodeFlow(h.key)
-		if w := f.workloads.receiver(r.Server); w != nil && w.access != nil && (!h.known || strings.HasPrefix(h.set.Name, refusedSet)) {
+		w := f.workloads.receiver(r.Server)
+		if w == nil || w.access == nil {
+			return
+		}
+		if !h.known || strings.HasPrefix(h.set.Name, refusedSet) {
 			records = append(records, w.containerRecord(r, h))
 		}
 	}

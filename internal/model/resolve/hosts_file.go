@@ -28,7 +28,8 @@ func HostsEntry(text, name string, w *identity.Workload) (found netip.Addr) {
 		}
 		a, err := netip.ParseAddr(fields[0])
 		a = identity.Normal(a)
-		if err != nil || a.IsLoopback() || a.IsUnspecified() || slices.Contains(w.Addrs, a) {
+		isOwn := a.IsLoopback() || a.IsUnspecified() || slices.Contains(w.Addrs, a)
+		if err != nil || isOwn {
 			continue
 		}
 		if !found.IsValid() || (usable(a) && !usable(found)) {

@@ -34,7 +34,10 @@ func (r *Run) Outdated(step *Step, now *Facts) string {
 	for _, earlier := range r.Report.Steps {
 		for _, d := range earlier.Change.Docs {
 			name := state.PolicyRef{Key: d.Key}
-			if both, found := versions[name]; found && earlier.Taken() && !earlier.Change.Shadow && (step.Change.Shadow || !written[d.Key]) {
+			both, found := versions[name]
+			editedEarlier := found && earlier.Taken() && !earlier.Change.Shadow
+			leavesActive := step.Change.Shadow || !written[d.Key]
+			if editedEarlier && leavesActive {
 				versions[name] = [2]string{d.Text, both[1]}
 			}
 		}

@@ -45,7 +45,9 @@ func ciliumSelector(v value) term {
 }
 
 func ciliumKey(key string) string {
-	if source, rest, ok := strings.Cut(key, ":"); ok && (source == "k8s" || source == "any" || source == "node") {
+	source, rest, hasSource := strings.Cut(key, ":")
+	isKnownSource := source == "k8s" || source == "any" || source == "node"
+	if hasSource && isKnownSource {
 		key = rest
 	}
 	if label, ok := strings.CutPrefix(key, "io.cilium.k8s.namespace.labels."); ok {

@@ -129,7 +129,9 @@ func (w *Writer) addDeny(s *side, name string) error {
 
 	var priority int32 // 0 is the default, which is the last priority
 	for _, r := range allowing {
-		if p := r.Policy; p != nil && p.Native() && p.Spec.Priority > 0 && p.Spec.Priority < cmp.Or(priority, policy.MaxPriority) {
+		p := r.Policy
+		hasPriority := p != nil && p.Native() && p.Spec.Priority > 0
+		if hasPriority && p.Spec.Priority < cmp.Or(priority, policy.MaxPriority) {
 			priority = p.Spec.Priority
 		}
 	}

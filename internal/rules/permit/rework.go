@@ -159,7 +159,9 @@ func hasRules(p *policy.Policy) bool { return p != nil && len(p.Spec.Ingress)+le
 
 func (r *rework) markEmptied() {
 	for _, v := range r.edits {
-		if p := v.policy; p != nil && !hasRules(p) && hasRules(r.start.find(v.key)) && !policytext.Pointless(p) {
+		p := v.policy
+		wasEmptied := p != nil && !hasRules(p) && hasRules(r.start.find(v.key))
+		if wasEmptied && !policytext.Pointless(p) {
 			next := *p
 			next.Annotations = labels.Merge(p.Annotations, labels.Set{emptiedAnnotation: "true"})
 			_ = r.put(next) // its spec was accepted before

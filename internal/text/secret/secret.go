@@ -40,7 +40,9 @@ func Resolve(configured string) (string, error) {
 		return "", err
 	}
 	to := strings.TrimSpace(string(text))
-	if u, err := url.Parse(to); err != nil || u.Hostname() == "" || (u.Scheme != "http" && u.Scheme != "https") {
+	u, err := url.Parse(to)
+	isHTTP := err == nil && (u.Scheme == "http" || u.Scheme == "https")
+	if !isHTTP || u.Hostname() == "" {
 		return "", fmt.Errorf("%s: want one URL that begins with http:// or https://", file.Path)
 	}
 	return to, nil

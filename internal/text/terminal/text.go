@@ -86,7 +86,10 @@ func (t Text) Quoting(commands ...string) (out Text) {
 		for !s.verbatim && s.text != "" {
 			start, length := len(s.text), 0
 			for _, c := range commands {
-				if i := strings.Index(s.text, c); c != "" && i >= 0 && (i < start || (i == start && len(c) > length)) {
+				i := strings.Index(s.text, c)
+				occurs := c != "" && i >= 0
+				isLongerAtStart := i == start && len(c) > length
+				if occurs && (i < start || isLongerAtStart) {
 					start, length = i, len(c)
 				}
 			}

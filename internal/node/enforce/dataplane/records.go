@@ -155,7 +155,9 @@ func (rs *records) unmarkDeleted(written map[string]*store.Workload) {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
 	for cookie, id := range rs.incomplete {
-		if r, found := written[id]; found && rs.due[id] == nil && (r == nil || r.Cookie != cookie) {
+		r, found := written[id]
+		isGone := found && (r == nil || r.Cookie != cookie)
+		if isGone && rs.due[id] == nil {
 			delete(rs.incomplete, cookie)
 			rs.copies.SetIncomplete(cookie, false)
 		}

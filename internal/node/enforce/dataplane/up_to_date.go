@@ -109,7 +109,9 @@ func (c comparison) sameState(w *workload, in *inputs) bool {
 func (c comparison) samePeers(w *workload, in *inputs) bool {
 	since := in.generation
 	set := c.state.Policies.Set
-	if u := w.untouched.Load(); u != nil && u.from <= since && since < u.until.Generation && u.set.SameFor(set, in.me) {
+	u := w.untouched.Load()
+	inRange := u != nil && u.from <= since && since < u.until.Generation
+	if inRange && u.set.SameFor(set, in.me) {
 		since = u.until.Generation
 	}
 	if since >= c.view.Generation {

@@ -31,7 +31,12 @@ func (st *State) withhold(valid []gossip.Record, unparsable map[string]gossip.ID
 	}
 	withheld := map[gossip.ID]bool{}
 	for _, rec := range valid {
-		if cause, found := unparsable[rec.Node]; found && (rec.Class == ClassPolicy || enforces(rec)) && !st.agrees(rec) {
+		cause, found := unparsable[rec.Node]
+		if !found {
+			continue
+		}
+		mayWait := rec.Class == ClassPolicy || enforces(rec)
+		if mayWait && !st.agrees(rec) {
 			withheld[rec.ID()] = true
 			report(rec, Withheld{cause})
 		}

@@ -42,7 +42,12 @@ func CapabilitiesIn(proc string, namespaces []string) map[string]Capabilities {
 	for _, entry := range entries {
 		var st unix.Stat_t
 		dir := filepath.Join(proc, entry.Name())
-		if pid, err := strconv.Atoi(entry.Name()); err != nil || pid == os.Getpid() || unix.Stat(dir+"/ns/net", &st) != nil || paths[st.Ino] == "" {
+		pid, err := strconv.Atoi(entry.Name())
+		if err != nil || pid == os.Getpid() {
+			continue
+		}
+		isInWorkload := unix.Stat(dir+"/ns/net", &st) == nil && paths[st.Ino] != ""
+		if !isInWorkload {
 			continue
 		}
 		if status, err := os.ReadFile(dir + "/status"); err == nil {

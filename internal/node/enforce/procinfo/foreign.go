@@ -143,7 +143,9 @@ func (f *Foreign) foreignIn(network string, end time.Duration) (out []suspect) {
 			p.exe, p.why = exe, why
 		}
 		// A process that ends during its examination yields "", which must not stand for the others.
-		if _, known := results[exe]; runs && !known && (p.why != "" || networkOf(pid) == network) {
+		_, known := results[exe]
+		isFirstOfProgram := runs && !known
+		if isFirstOfProgram && (p.why != "" || networkOf(pid) == network) {
 			results[exe] = p.why
 		}
 		if runs && p.why != "" {

@@ -200,7 +200,10 @@ func evidenceNews(own, known *store.Evidence, due bool) *store.Evidence {
 		}
 	}
 	for _, p := range own.Phases {
-		if old := index.phases[p.Service]; old == nil || (p.Start && !old.Start) || (p.Steady > 0 && old.Steady == 0) {
+		old := index.phases[p.Service]
+		addsStart := old != nil && p.Start && !old.Start
+		addsSteady := old != nil && p.Steady > 0 && old.Steady == 0
+		if old == nil || addsStart || addsSteady {
 			update.Phases = append(update.Phases, p)
 		}
 	}

@@ -33,7 +33,9 @@ func (c History) check(reject func(key, format string, args ...any)) {
 	if c.Interval < time.Second || c.Interval > 30*time.Minute {
 		reject("history.interval", "%v: want 1s to 30m", c.Interval)
 	}
-	if path, isFile := strings.CutPrefix(c.Store, "file://"); c.Store != "" && !isHTTPURL(c.Store) && !(isFile && filepath.IsAbs(path)) {
+	path, isFile := strings.CutPrefix(c.Store, "file://")
+	isAbsoluteFile := isFile && filepath.IsAbs(path)
+	if c.Store != "" && !isHTTPURL(c.Store) && !isAbsoluteFile {
 		reject("history.store", "want a URL that begins with http:// or https://, or file:// and an absolute path") // it may have a password
 	}
 }

@@ -112,7 +112,10 @@ func (q *Service) Lookups(ctx context.Context) (api.Lookups, error) {
 	members := membersOf(current.View)
 	services := q.directory(ctx, current.View)
 	for _, e := range services.All() {
-		if list := services.Workloads(e.Service); e.Job && e.Life == directory.BetweenRuns && len(list) > 0 && !list[0].HostNetwork {
+		list := services.Workloads(e.Service)
+		isIdleJob := e.Job && e.Life == directory.BetweenRuns
+		hasOwnNetwork := len(list) > 0 && !list[0].HostNetwork
+		if isIdleJob && hasOwnNetwork {
 			members[e.Service.String()] = list[:1]
 		}
 	}
@@ -139,7 +142,9 @@ func (q *Service) Lookups(ctx context.Context) (api.Lookups, error) {
 		})
 		row.Blocked = sortedWithout(slices.Clone(row.Requested), func(name string) bool { return !isBlocked(name) })
 		for _, member := range members[service] {
-			if _, answered := nodes[member.Node]; !answered && !member.Local && member.Node != "" && len(member.Addrs) > 0 {
+			_, answered := nodes[member.Node]
+			runsElsewhere := !member.Local && member.Node != "" && len(member.Addrs) > 0
+			if runsElsewhere && !answered {
 				row.Problem = "node " + member.Node + " did not answer, or runs no daemon that can filter lookups"
 			}
 			if member.OpenLookups != "" {

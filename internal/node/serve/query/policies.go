@@ -90,14 +90,15 @@ func (q *Service) Modes(ctx context.Context) ([]api.ServiceMode, error) {
 
 			Restrictions: restrictions[s],
 		}
+		hasGap := row.Restrictions != nil && row.Restrictions.Gap != ""
 		if quarantines := slices.Concat(q.responseLines(s), q.orderLines(s)); len(quarantines) > 0 {
 			row.Warnings = quarantines
 		} else if e.OnlyNamed && e.Life == directory.Gone {
 			row.Warnings = append(row.Warnings, misplacedMode(m, services, s))
 		} else if m.Of(s) != policy.Learn && !selected[s] && !willBeSelected(table.State, services, e) {
 			row.Warnings = append(row.Warnings, "no policy selects it: everything passes")
-		} else if r := row.Restrictions; r != nil && r.Gap != "" && m.Of(s) == policy.Enforce && row.Unconfirmed == 0 {
-			row.Warnings = append(row.Warnings, "not counted as enforced: "+r.Gap)
+		} else if hasGap && m.Of(s) == policy.Enforce && row.Unconfirmed == 0 {
+			row.Warnings = append(row.Warnings, "not counted as enforced: "+row.Restrictions.Gap)
 		}
 		if row.Unconfirmed > 0 {
 			row.Warnings = append(row.Warnings, row.Protection.Status+": "+row.Protection.Reason)

@@ -154,7 +154,9 @@ func (t *Table) Origins(isTarget func(name string) bool) map[string]bool {
 				srv, leads = false, true
 			}
 			srv = srv || k.srv
-			if was, known := out[k.name]; leads && (!known || was && !srv) {
+			wasSRV, known := out[k.name]
+			isNoLongerSRV := wasSRV && !srv
+			if leads && (!known || isNoLongerSRV) {
 				out[k.name], changed = srv, true
 			}
 		}
