@@ -25,8 +25,10 @@ func (dp *Manager) Lookups() (records map[string]*lookups.Record, problems map[s
 	return dp.monitoring.lookups.Records(), problems
 }
 
-// KeptLookups returns the records of all nodes, including removed ones, by service.
-func (dp *Manager) KeptLookups() map[string]*lookups.Record { return dp.monitoring.lookups.Kept() }
+// RetainedLookups returns the records of all nodes, including removed ones, by service.
+func (dp *Manager) RetainedLookups() map[string]*lookups.Record {
+	return dp.monitoring.lookups.Retained()
+}
 
 // Aliases returns, by service, the names that some workload of this node may look up now only because a CNAME or SRV
 // record of an allowed name leads to them. Each maps to that name.

@@ -162,7 +162,7 @@ func New(e env.Env, desired *desired.State, setup *netsetup.Baseline, dp *datapl
 		Changed:    ob.markDirty,
 		Learning:   func(s identity.Service) bool { return ob.desired.ModesWithoutSwitch().Of(s) == policy.Learn },
 	})
-	ob.volumes.kept = ledger.Register(e.Ledger, "volumes", weekRules)
+	ob.volumes.retained = ledger.Register(e.Ledger, "volumes", weekRules)
 	ob.derivedBaseline.Store(&derivedBaseline{})
 	return ob
 }

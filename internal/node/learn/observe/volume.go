@@ -26,7 +26,7 @@ type volumes struct {
 	mu        sync.Mutex
 	byService map[string]*alert.Volumes // by service
 	dirty     bool
-	kept      *ledger.Table[week]
+	retained  *ledger.Table[week]
 }
 
 // recentPeers lists the recent peers of a workload, or only the open connection that sent at least half of the bytes.

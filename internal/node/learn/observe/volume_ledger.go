@@ -8,8 +8,8 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/ledger"
 )
 
-// minKeptVolume is the smallest volume that is added to the ledger. Smaller ones do not raise the default threshold.
-const minKeptVolume = 1 << 20
+// minRetainedVolume is the smallest volume that is added to the ledger. Smaller ones do not raise the default threshold.
+const minRetainedVolume = 1 << 20
 
 // week has the usual volumes of a service, as in [alert.Volumes]. The ledger has those of all nodes, so that a nightly
 // backup is not unusual on a new one.
@@ -37,15 +37,15 @@ func (w week) until() time.Time {
 
 // exchangeLocked merges the volumes of a service with the ledger, to which it adds only days with a significant increase.
 func (v *volumes) exchangeLocked(service string, past *alert.Volumes) {
-	kept := v.kept.Get(service)
+	retained := v.retained.Get(service)
 	var updates week
 	for i, d := range past.Days {
-		if d.Most >= minKeptVolume && (d.Day > kept[i].Day || (d.Day == kept[i].Day && d.Most > kept[i].Most+kept[i].Most/10)) {
+		if d.Most >= minRetainedVolume && (d.Day > retained[i].Day || (d.Day == retained[i].Day && d.Most > retained[i].Most+retained[i].Most/10)) {
 			updates[i] = d
 		}
 	}
 	if updates != (week{}) {
-		v.kept.Add(service, updates)
+		v.retained.Add(service, updates)
 	}
-	past.Days = kept.with(past.Days)
+	past.Days = retained.with(past.Days)
 }

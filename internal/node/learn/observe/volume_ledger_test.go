@@ -13,7 +13,7 @@ import (
 func TestVolumeOfRemovedNode(t *testing.T) {
 	now := time.Now()
 	e := envtest.New(t, func() time.Time { return now })
-	kept := ledger.Register(ledger.New(e.Store, e.Hub, e.Log, e.Now), "volumes", weekRules)
+	retained := ledger.Register(ledger.New(e.Store, e.Hub, e.Log, e.Now), "volumes", weekRules)
 	backup := func(v *volumes, bytes uint64) (unusual bool) {
 		for _, n := range []uint64{0, bytes, 0} {
 			now = now.Add(time.Hour)
@@ -22,13 +22,13 @@ func TestVolumeOfRemovedNode(t *testing.T) {
 		}
 		return unusual
 	}
-	if !backup(&volumes{kept: kept}, 1<<30) {
+	if !backup(&volumes{retained: retained}, 1<<30) {
 		t.Error("the first backup is not unusual")
 	}
-	if backup(&volumes{kept: kept}, 1<<30) {
+	if backup(&volumes{retained: retained}, 1<<30) {
 		t.Error("the same backup is unusual on a new node")
 	}
-	if !backup(&volumes{kept: kept}, 1<<40) {
+	if !backup(&volumes{retained: retained}, 1<<40) {
 		t.Error("a far larger volume is not unusual on a new node")
 	}
 }

@@ -56,7 +56,7 @@ func (q *Service) gatherLookups(ctx context.Context) (map[string]nodeLookups, []
 		}
 	})
 	q.Ledger.CatchUp(ctx, copies)
-	nodes[anyNode] = nodeLookups{Records: q.Dataplane.KeptLookups(), Aliases: aliases}
+	nodes[anyNode] = nodeLookups{Records: q.Dataplane.RetainedLookups(), Aliases: aliases}
 	return nodes, coverage.Missing, err
 }
 

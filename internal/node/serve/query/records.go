@@ -141,6 +141,6 @@ func (q *Service) ObjectHistory(ctx context.Context) (api.ObjectHistory, error) 
 	if err != nil {
 		q.Log.Warn("recorded changes not read", "err", err)
 	}
-	out = policyhistory.WithPeerChanges(policyhistory.WithRecorded(out, recorded.Changes), q.Kubernetes.KeptChanges())
+	out = policyhistory.WithPeerChanges(policyhistory.WithRecorded(out, recorded.Changes), q.Kubernetes.RetainedChanges())
 	return q.Kubernetes.AgreeOnNumbers(out), nil
 }

@@ -59,14 +59,14 @@ type retainedSetup struct {
 }
 
 const (
-	maxKeptChanges = 64
-	keepSetupFor   = 400 * 24 * time.Hour
+	maxRetainedChanges = 64
+	keepSetupFor       = 400 * 24 * time.Hour
 )
 
 var setupRules = ledger.Rules[retainedSetup]{
 	Merge: func(a, b retainedSetup) retainedSetup {
 		changes := netsetup.WithoutSuperseded(ordered.Union(a.Changes, b.Changes))
-		return retainedSetup{Changes: changes[:min(len(changes), maxKeptChanges)], Day: ordered.Later(a.Day, b.Day)}
+		return retainedSetup{Changes: changes[:min(len(changes), maxRetainedChanges)], Day: ordered.Later(a.Day, b.Day)}
 	},
 	Until: func(s retainedSetup) time.Time { return s.Day.Add(keepSetupFor) },
 	Bytes: 1 << 20,

@@ -141,7 +141,7 @@ func NewAPI(e env.Env, desired *desired.State, dp *dataplane.Manager, inventory 
 		orphans:      orphans{pods: map[string]identity.Workload{}},
 	}
 	k.inventory.kubernetes = k
-	k.objectHistory.kept = ledger.Register(e.Ledger, "changes", keptRules)
+	k.objectHistory.retained = ledger.Register(e.Ledger, "changes", retainedRules)
 	k.objectHistory.listed = ledger.Register(e.Ledger, "numbers", listedRules)
 	k.objectHistory.since = uint64(k.now().Unix()) - 1 // changes are numbered by their time; see nextNumber
 	if k.gatesNode() {

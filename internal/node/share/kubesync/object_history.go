@@ -47,7 +47,7 @@ type objectHistory struct {
 	stored  uint64 // the value of store.ListedChange
 
 	recorded func(*desired.Plan, api.RecordedChange) // see OnChange
-	kept     *ledger.Table[api.ObjectChange]         // nil on a single node
+	retained *ledger.Table[api.ObjectChange]         // nil on a single node
 	listed   *ledger.Table[listedChange]             // by number; nil on a single node
 }
 

@@ -49,10 +49,10 @@ func requested(r *Record) *map[string]time.Time { return &r.Requested }
 
 // NameLog has the records of the services of one node. It is safe for concurrent use.
 type NameLog struct {
-	store   *store.Store
-	kept    *ledger.Table[Record]
-	now     func() time.Time
-	changed func()
+	store    *store.Store
+	retained *ledger.Table[Record]
+	now      func() time.Time
+	changed  func()
 
 	stopped, passed atomic.Uint64 // the denials that were reported
 
@@ -63,7 +63,7 @@ type NameLog struct {
 
 // NewNameLog returns an empty NameLog, which calls changed when [NameLog.Store] has something to write.
 func NewNameLog(s *store.Store, l *ledger.Ledger, now func() time.Time, changed func()) *NameLog {
-	return &NameLog{store: s, kept: ledger.Register(l, "lookups", keptRules(now)), now: now, changed: changed,
+	return &NameLog{store: s, retained: ledger.Register(l, "lookups", retainedRules(now)), now: now, changed: changed,
 		records: map[string]*Record{}, unstored: map[string]bool{}}
 }
 

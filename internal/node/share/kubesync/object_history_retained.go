@@ -16,11 +16,11 @@ import (
 
 const (
 	keepChanges = 35 * 24 * time.Hour
-	// maxKeptTexts limits the bytes of a change whose earlier texts are kept.
-	maxKeptTexts = 128 << 10
+	// maxRetainedTexts limits the bytes of a change whose earlier texts are retained.
+	maxRetainedTexts = 128 << 10
 )
 
-var keptRules = ledger.Rules[api.ObjectChange]{
+var retainedRules = ledger.Rules[api.ObjectChange]{
 	Merge: func(a, b api.ObjectChange) api.ObjectChange {
 		return slices.MinFunc([]api.ObjectChange{a, b}, mostCompleteFirst)
 	},
@@ -34,7 +34,7 @@ func mostCompleteFirst(a, b api.ObjectChange) int {
 
 // keep notes the current state of a change, which has a size in bytes.
 func (h *objectHistory) keep(c api.ObjectChange, size int) {
-	if size > maxKeptTexts {
+	if size > maxRetainedTexts {
 		c.Policies = slices.Clone(c.Policies)
 		for i, e := range c.Policies {
 			if e.Before != "" {
@@ -42,12 +42,12 @@ func (h *objectHistory) keep(c api.ObjectChange, size int) {
 			}
 		}
 	}
-	h.kept.AddLocal(strconv.FormatUint(c.Number, 10), c)
+	h.retained.AddLocal(strconv.FormatUint(c.Number, 10), c)
 }
 
-// KeptChanges returns the changes that any node has seen, including removed ones, newest first.
-func (k *API) KeptChanges() []api.ObjectChange {
-	return withoutRepeats(slices.Collect(maps.Values(k.objectHistory.kept.All())))
+// RetainedChanges returns the changes that any node has seen, including removed ones, newest first.
+func (k *API) RetainedChanges() []api.ObjectChange {
+	return withoutRepeats(slices.Collect(maps.Values(k.objectHistory.retained.All())))
 }
 
 // withoutRepeats sorts changes, and omits the edits that another one has. Nodes can differ by a second in the number of

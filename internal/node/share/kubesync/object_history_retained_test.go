@@ -7,7 +7,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 )
 
-func TestKeptChangesAreListedOnce(t *testing.T) {
+func TestRetainedChangesAreListedOnce(t *testing.T) {
 	deletion := func(second int64, names ...string) api.ObjectChange {
 		c := api.ObjectChange{Number: uint64(second), Time: time.Unix(second, 0)}
 		for _, name := range names {

@@ -32,13 +32,13 @@ func TestLookupsOfRemovedNode(t *testing.T) {
 	to.Receive(updates)
 
 	now = now.Add(keepFor + time.Hour)
-	h.kept.Add("shop/web", Record{Started: now.AddDate(1, 0, 0)}) // from a node with a wrong clock
+	h.retained.Add("shop/web", Record{Started: now.AddDate(1, 0, 0)}) // from a node with a wrong clock
 	if !h.existed("shop/web", "weekly.example") || !h.neverExisted("shop/web", "optional.example") {
-		t.Errorf("kept %+v, want both names", h.Kept()["shop/web"])
+		t.Errorf("retained %+v, want both names", h.Retained()["shop/web"])
 	}
 	h.started("shop/web")
 	store(h)
-	if r := h.Kept()["shop/web"]; !r.StartSeen || len(r.Found)+len(r.Absent) > 0 {
+	if r := h.Retained()["shop/web"]; !r.StartSeen || len(r.Found)+len(r.Absent) > 0 {
 		t.Errorf("after a start: %+v, want no names", r)
 	}
 }

@@ -20,8 +20,8 @@ const (
 
 var outcomes = []outcome{found, absent, requested}
 
-// keptRules returns the rules that merge the records that all nodes, including removed ones, have for a service.
-func keptRules(now func() time.Time) ledger.Rules[Record] {
+// retainedRules returns the rules that merge the records that all nodes, including removed ones, have for a service.
+func retainedRules(now func() time.Time) ledger.Rules[Record] {
 	merge := func(known, added Record) Record {
 		if added.Started.Sub(now()) > maxSkew { // a wrong clock must not expire the names
 			added.Started = time.Time{}
@@ -58,14 +58,14 @@ func mergeRecords(a, b Record) Record {
 
 // addToLedger adds to the ledger what that lacks of some records. A nil record was evicted.
 func (h *NameLog) addToLedger(records map[string]*Record) {
-	if h.kept == nil {
+	if h.retained == nil {
 		return
 	}
 	for service, own := range records {
 		if own == nil {
 			continue
 		}
-		known := h.kept.Get(service)
+		known := h.retained.Get(service)
 		updates := own.clone()
 		isUpdated := (own.StartSeen && !known.StartSeen) || own.Started.Sub(known.Started) >= refreshEvery
 		for _, list := range outcomes {
@@ -75,15 +75,15 @@ func (h *NameLog) addToLedger(records map[string]*Record) {
 			isUpdated = isUpdated || len(*list(updates)) > 0
 		}
 		if isUpdated {
-			h.kept.Add(service, *updates)
+			h.retained.Add(service, *updates)
 		}
 	}
 }
 
-// Kept returns the records of all nodes, including removed ones, by service. The caller must not modify their names.
-func (h *NameLog) Kept() map[string]*Record {
+// Retained returns the records of all nodes, including removed ones, by service. The caller must not modify their names.
+func (h *NameLog) Retained() map[string]*Record {
 	out := map[string]*Record{}
-	for service, r := range h.kept.All() {
+	for service, r := range h.retained.All() {
 		out[service] = &r
 	}
 	return out
@@ -91,7 +91,7 @@ func (h *NameLog) Kept() map[string]*Record {
 
 // has reports whether any node has recorded a name with an outcome.
 func (h *NameLog) has(service, name string, list outcome) bool {
-	if kept := h.kept.Get(service); !(*list(&kept))[name].IsZero() {
+	if retained := h.retained.Get(service); !(*list(&retained))[name].IsZero() {
 		return true
 	}
 	h.mu.Lock()
