@@ -86,13 +86,13 @@ type Graph struct {
 
 // Edge is a learned edge or a declared dependency.
 type Edge struct {
-	Observed Observed `json:"observed"`
-	Declared string   `json:"declared,omitempty"` // why this edge is expected although it was never used
-	Verdict  string   `json:"verdict,omitempty"`  // as in api.Edge
-	Egress   Side     `json:"egress,omitzero"`
-	Ingress  Side     `json:"ingress,omitzero"`
-	Lasting  *Sides   `json:"lasting,omitempty"` // without the rules that expire, if that makes a difference
-	Routes   []Route  `json:"routes,omitempty"`  // of this namespace that declare it
+	Observed  Observed `json:"observed"`
+	Declared  string   `json:"declared,omitempty"` // why this edge is expected although it was never used
+	Verdict   string   `json:"verdict,omitempty"`  // as in api.Edge
+	Egress    Side     `json:"egress,omitzero"`
+	Ingress   Side     `json:"ingress,omitzero"`
+	Permanent *Sides   `json:"lasting,omitempty"` // without the rules that expire, if that makes a difference
+	Routes    []Route  `json:"routes,omitempty"`  // of this namespace that declare it
 }
 
 // Route names an Ingress or a route of the Gateway API.

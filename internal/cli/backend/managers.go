@@ -24,14 +24,14 @@ import (
 const (
 	// fieldManager writes the policies that no controller applies. A file that adopts one must replace all of its rules.
 	fieldManager = policyhistory.PluginManager
-	// lastingManager writes what has to stay although no manifest has it.
-	lastingManager = policyhistory.LastingManager
+	// permanentManager writes what has to stay although no manifest has it.
+	permanentManager = policyhistory.PermanentManager
 )
 
 // managerOf returns the field manager for an edit.
 func managerOf(e edit) string {
 	if !e.isOfPolicy() || e.isUpdate() && gitops.IsTracked(e.shared().Before) {
-		return lastingManager
+		return permanentManager
 	}
 	return fieldManager
 }
@@ -55,9 +55,9 @@ func (b *Cluster) ClaimModes(ctx context.Context, namespace string) (warnings []
 			continue
 		}
 		// An update would own only the values that it changes. An apply shares the others with their manager.
-		claim := keysOwnedBy(live, append(byHand, lastingManager)...)
+		claim := keysOwnedBy(live, append(byHand, permanentManager)...)
 		claim.ResourceVersion = live.ResourceVersion
-		r := restclient.Request{Path: live.path(), Query: url.Values{"fieldManager": {lastingManager}}, Patch: types.ApplyPatchType, Body: claim}
+		r := restclient.Request{Path: live.path(), Query: url.Values{"fieldManager": {permanentManager}}, Patch: types.ApplyPatchType, Body: claim}
 		if err := b.kube.Do(ctx, r, nil); err != nil {
 			warnings = append(warnings, fmt.Sprintf("if Flux applies the Namespace %s, it removes the modes there: %v; "+
 				"repeat this command as a user who may patch it", live.Name, err))
@@ -78,7 +78,7 @@ func (b *Cluster) claimEdited(ctx context.Context, edits []edit) (warnings []str
 
 // needsClaim reports whether a Namespace has a mode or a quarantine that was set by hand, and that Flux would remove.
 func needsClaim(o *object) bool {
-	return !sameContent(keysOwnedBy(o, append(byHand, lastingManager)...), keysOwnedBy(o, lastingManager))
+	return !sameContent(keysOwnedBy(o, append(byHand, permanentManager)...), keysOwnedBy(o, permanentManager))
 }
 
 // keysOwnedBy returns a Namespace with only the modes and quarantines that one of some managers owns.

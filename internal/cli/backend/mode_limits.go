@@ -66,7 +66,7 @@ func changesLimit(e edit) bool {
 // has set these. A controller leaves such keys alone, because they are not in its manifest.
 func isLiveLimit(e edit) bool {
 	removesOwnLabel := slices.ContainsFunc(e.before.ManagedFields, func(f metav1.ManagedFieldsEntry) bool {
-		return f.Manager == lastingManager && e.isUpdate() && e.after.Labels[kube.ModeLabel] == "" && gitops.OwnsChangedKey(f, e.shared())
+		return f.Manager == permanentManager && e.isUpdate() && e.after.Labels[kube.ModeLabel] == "" && gitops.OwnsChangedKey(f, e.shared())
 	})
 	if !changesLimit(e) && !removesOwnLabel {
 		return false
@@ -78,7 +78,7 @@ func isLiveLimit(e edit) bool {
 		}
 	}
 	return !slices.ContainsFunc(e.before.ManagedFields, func(f metav1.ManagedFieldsEntry) bool {
-		return f.Manager != lastingManager && f.Manager != fieldManager && gitops.OwnsChangedKey(f, e.shared())
+		return f.Manager != permanentManager && f.Manager != fieldManager && gitops.OwnsChangedKey(f, e.shared())
 	})
 }
 

@@ -47,7 +47,7 @@ func (b *Cluster) withModeRemedy(ctx context.Context, p *plan, err error) error 
 		}
 		if len(names) > 0 {
 			lower := fmt.Sprintf("kubectl -n %s annotate --overwrite --field-manager=%s %s %s=alert",
-				label.Namespace, lastingManager, strings.Join(names, " "), policy.WorkloadModeAnnotation)
+				label.Namespace, permanentManager, strings.Join(names, " "), policy.WorkloadModeAnnotation)
 			out.Message += "; to lower the mode that your own policies set for all pods that they select, run: " + lower
 			out.Advice = &[]advice.Advice{{Command: lower, Purpose: advice.Open, Services: ordered.Union(services)}}
 		}

@@ -56,7 +56,7 @@ func TestOutageEndsInManagedNamespace(t *testing.T) {
 }
 
 func TestLabelThatOutlastsItsLimitCanBeRemoved(t *testing.T) {
-	c := newCluster(t, strings.Replace(managedShop("learn"), "kustomize-controller", lastingManager, 1))
+	c := newCluster(t, strings.Replace(managedShop("learn"), "kustomize-controller", permanentManager, 1))
 	c.apply(modeOfShop(""))
 	c.wantMode("shop/db", "alert", api.ModeFromConfig)
 }

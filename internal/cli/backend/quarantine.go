@@ -251,7 +251,7 @@ func (b *Cluster) annotate(ctx context.Context, r api.QuarantineRequest, preview
 }
 
 // patchQuarantines edits the annotation of one Namespace. It fails if that has changed since it was read. Tools such as
-// Argo CD and Flux keep the keys of [lastingManager], so it is written even if they manage the Namespace.
+// Argo CD and Flux keep the keys of [permanentManager], so it is written even if they manage the Namespace.
 //
 // A lift first replaces its entry, so that the daemons learn its author. A second write then removes it.
 func (b *Cluster) patchQuarantines(ctx context.Context, namespace string, orders []state.QuarantineOrder, dryRun bool) (lifted []state.QuarantineOrder, err error) {
@@ -282,7 +282,7 @@ func (b *Cluster) patchQuarantines(ctx context.Context, namespace string, orders
 	}
 	metadata := map[string]any{"resourceVersion": version, "annotations": map[string]any{kube.QuarantineAnnotation: value}}
 	r := restclient.Request{
-		Path: namespaceObject(namespace).path(), Query: url.Values{"fieldManager": {lastingManager}},
+		Path: namespaceObject(namespace).path(), Query: url.Values{"fieldManager": {permanentManager}},
 		Patch: types.MergePatchType, Body: map[string]any{"metadata": metadata},
 	}
 	if dryRun {

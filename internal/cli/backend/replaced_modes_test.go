@@ -116,7 +116,7 @@ func TestReplacedModesAfterEditsOfOtherTools(t *testing.T) {
 func TestReplacedModesReturnUnderManagedLabel(t *testing.T) {
 	c := newCluster(t, managedShop("alert"))
 	c.setFailure(func(r *http.Request) int {
-		if r.Method == http.MethodPatch && r.URL.Query().Get("fieldManager") != lastingManager {
+		if r.Method == http.MethodPatch && r.URL.Query().Get("fieldManager") != permanentManager {
 			t.Errorf("got the request %s, want a field manager whose fields Flux keeps", r.URL)
 		}
 		return 0

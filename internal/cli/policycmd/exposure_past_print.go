@@ -43,7 +43,7 @@ func PrintPastExposure(v cli.View, r PastExposureResult) {
 			v.Prose("All clients that got in: %s.", strings.Join(cli.Names(s.Clients, func(c string) string { return cli.PeerName(v.End(c)) }), ", "))
 		}
 		if s.UnknownSeconds > 0 && (len(s.Openings) > 0 || s.EnforcedSeconds > 0) {
-			v.Prose("Another %s are unknown.", lastingSeconds(s.UnknownSeconds))
+			v.Prose("Another %s are unknown.", formatSeconds(s.UnknownSeconds))
 		}
 	}
 
@@ -72,13 +72,13 @@ func openText(s *pastService) string {
 
 	switch {
 	case s.TimesOpen > 1:
-		return fmt.Sprintf("was open %d times, for %s in all%s", s.TimesOpen, lastingSeconds(s.OpenSeconds), widened)
+		return fmt.Sprintf("was open %d times, for %s in all%s", s.TimesOpen, formatSeconds(s.OpenSeconds), widened)
 	case s.TimesOpen == 1:
-		return "was open for " + lastingSeconds(s.OpenSeconds) + widened
+		return "was open for " + formatSeconds(s.OpenSeconds) + widened
 	case len(s.Changes) > 0:
 		return fmt.Sprintf("was not seen to be open, but %s allowed more", cli.Plural(len(s.Changes), "change", "changes"))
 	case s.EnforcedSeconds > 0:
-		return "was enforced for " + lastingSeconds(s.EnforcedSeconds)
+		return "was enforced for " + formatSeconds(s.EnforcedSeconds)
 	}
 	return "has an unknown history"
 }
@@ -174,12 +174,12 @@ func gainsText(v cli.View, list []api.Widening) string {
 	}), 1)
 }
 
-func lastingSeconds(seconds float64) string {
-	return lasting(time.Duration(seconds * float64(time.Second)))
+func formatSeconds(seconds float64) string {
+	return formatDuration(time.Duration(seconds * float64(time.Second)))
 }
 
-// lasting formats a duration. A short exposure is never rounded away.
-func lasting(d time.Duration) string {
+// formatDuration formats a duration. A short exposure is never rounded away.
+func formatDuration(d time.Duration) string {
 	const day = 24 * time.Hour
 	switch {
 	case d == 0:

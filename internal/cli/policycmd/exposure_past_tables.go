@@ -26,7 +26,7 @@ func printRecords(v cli.View, r PastExposureResult) {
 	var totals, periods, changes, callers [][]string
 	for _, s := range r.Services {
 		name := v.Name(s.Service.Service)
-		totals = append(totals, []string{name, lastingSeconds(s.EnforcedSeconds), lastingSeconds(s.OpenSeconds), lastingSeconds(s.UnknownSeconds)})
+		totals = append(totals, []string{name, formatSeconds(s.EnforcedSeconds), formatSeconds(s.OpenSeconds), formatSeconds(s.UnknownSeconds)})
 		early := max(0, len(s.Periods)-listedPeriods)
 		if early > 0 {
 			periods = append(periods, []string{name, cli.Date(r.Since), cli.Date(s.Periods[early].From), "", "",
@@ -34,7 +34,7 @@ func printRecords(v cli.View, r PastExposureResult) {
 		}
 		for i, p := range s.Periods {
 			if i >= early || p.Status == past.Open {
-				periods = append(periods, []string{name, cli.Date(p.From), cli.Date(p.To), lasting(p.To.Sub(p.From)), p.Status, p.Reason})
+				periods = append(periods, []string{name, cli.Date(p.From), cli.Date(p.To), formatDuration(p.To.Sub(p.From)), p.Status, p.Reason})
 			}
 		}
 		for _, c := range s.Changes {

@@ -19,7 +19,7 @@ import (
 
 type usageFunc = func(*policy.Policy, policy.Direction, int) lint.Use
 
-// usage returns the use of rules. The lasting Allow rules of a cluster are assessed as for "protect --prune". Other rules,
+// usage returns the use of rules. The permanent Allow rules of a cluster are assessed as for "protect --prune". Other rules,
 // single nodes and older daemons have only their counters.
 func (a *app) usage(ctx context.Context, all []api.Policy, idle time.Duration) (usageFunc, error) {
 	counted := usedRules(all, a.Node)

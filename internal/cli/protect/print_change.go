@@ -123,12 +123,12 @@ func triedText(t rollout.Tried) string {
 	if !t.Recorded {
 		return "The history does not show how long these policies were tried, so a nightly job may not have been seen."
 	}
-	text := "No call was missing in " + lasting(t.ObservedSeconds) + "."
+	text := "No call was missing in " + formatSeconds(t.ObservedSeconds) + "."
 	if t.Short {
 		text += " That is too short to see a nightly job."
 	}
 	if t.MissedSeconds > 0 {
-		text += " Calls were not observed for another " + lasting(t.MissedSeconds) + ", which is a gap in the history."
+		text += " Calls were not observed for another " + formatSeconds(t.MissedSeconds) + ", which is a gap in the history."
 	}
 	if len(t.NotRun) > 0 {
 		text += " No run of " + rollout.List(t.NotRun) + " was seen with these policies."
@@ -136,8 +136,8 @@ func triedText(t rollout.Tried) string {
 	return text
 }
 
-// lasting formats a number of seconds, rounded down.
-func lasting(seconds int64) string {
+// formatSeconds formats a number of seconds, rounded down.
+func formatSeconds(seconds int64) string {
 	const day = 24 * time.Hour
 	switch d := time.Duration(seconds) * time.Second; {
 	case d < time.Minute:

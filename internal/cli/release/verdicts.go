@@ -196,7 +196,7 @@ func (c *checker) isNew(w *identity.Workload) bool {
 	return w != nil && len(c.before.workloads[w.Service]) == 0
 }
 
-// allowRules returns the lasting Allow rules of a workload, which may be nil.
+// allowRules returns the permanent Allow rules of a workload, which may be nil.
 func (s *state) allowRules(w *identity.Workload, d policy.Direction) (out []policy.Rule) {
 	if w == nil {
 		return nil

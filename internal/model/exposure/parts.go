@@ -31,7 +31,7 @@ type part struct {
 	alone  *policy.Set // see setOf
 }
 
-// partsOf returns the parts of a policy's lasting rules. A rule that expires removes itself.
+// partsOf returns the parts of a policy's permanent rules. A rule that expires removes itself.
 func (s *survey) partsOf(p *policy.Policy) []*part {
 	out, known := s.parts[p]
 	if known {

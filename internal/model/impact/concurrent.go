@@ -31,7 +31,7 @@ func Keeps(view *identity.View, base, changed, merged *policy.Set) bool {
 	return true
 }
 
-// Commands returns the "allow" and "deny" commands that make the lasting difference between two sets. It returns nil if
+// Commands returns the "allow" and "deny" commands that make the permanent difference between two sets. It returns nil if
 // that takes many, if a part of the difference is not a call that they can name, or if a denial would be refused.
 func Commands(view *identity.View, before, after *policy.Set, canDeny func(command.Call) bool) (out []advice.Advice) {
 	u := effect.NewUniverse(view, before, after)

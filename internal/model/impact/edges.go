@@ -21,7 +21,7 @@ func (c *comparison) compareEdges(after *state.State) api.Preview {
 	for i := range c.Edges {
 		e := c.Resolve(&c.Edges[i])
 		if HasClientAddresses(&c.Edges[i]) && len(e.Clients) > 0 {
-			e.Clients = c.withoutLastingBans(&e)
+			e.Clients = c.withoutPermanentBans(&e)
 			if len(e.Clients) == 0 {
 				continue
 			}

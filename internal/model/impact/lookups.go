@@ -16,7 +16,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// lookupRows converts the changes in the lookups of a service's variants. The first versions are the lasting ones.
+// lookupRows converts the changes in the lookups of a service's variants. The first versions are the permanent ones.
 func lookupRows(u *effect.Universe, subject *effect.Party, versions [][2]*policy.Set) (out []api.PermissionChange) {
 	listed := map[string]bool{}
 	for i, sets := range versions {

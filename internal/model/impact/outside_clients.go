@@ -61,9 +61,9 @@ func (c *comparison) byClient(row api.PreviewRow, e simulate.Edge, now *simulate
 	return out
 }
 
-// withoutLastingBans returns the clients of an edge, except for those that are banned before and after the change. Like a
+// withoutPermanentBans returns the clients of an edge, except for those that are banned before and after the change. Like a
 // refused edge, they are meant to be denied.
-func (c *comparison) withoutLastingBans(e *simulate.Edge) []identity.Peer {
+func (c *comparison) withoutPermanentBans(e *simulate.Edge) []identity.Peer {
 	free := slices.Concat(WithoutBanned(c.Before.Set, e), WithoutBanned(c.After.Set, e))
 	return slices.DeleteFunc(slices.Clone(e.Clients), func(client identity.Peer) bool {
 		return !slices.ContainsFunc(free, func(o identity.Peer) bool { return o.Addr == client.Addr })

@@ -111,7 +111,7 @@ type timedChange struct {
 	temporary bool
 }
 
-// changesOverTime returns the lasting changes at one end, and what the other versions add to them.
+// changesOverTime returns the permanent changes at one end, and what the other versions add to them.
 func changesOverTime(u *effect.Universe, subject *effect.Party, d policy.Direction, versions [][2]*policy.Set) (out []timedChange) {
 	for i, sets := range versions {
 		earlier := map[string][]effect.Change{}

@@ -347,7 +347,7 @@ func (b *Builder) Finish() (api.Patch, error) {
 		result := b.Writer.Result()
 		out.Effect = impact.Between(b.Writer.View, b.Writer.Set, result, b.source.State.Modes.UnderSet(result), b.source.Now)
 	}
-	if b.request.Until.IsZero() { // accepting an edge would give it a lasting rule later
+	if b.request.Until.IsZero() { // accepting an edge would give it a permanent rule later
 		out.Edges = append(decidedEdges(b.source.Edges, slices.Concat(b.decided, b.covered)), b.unseen()...)
 	}
 	return out, nil

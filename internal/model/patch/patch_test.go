@@ -171,7 +171,7 @@ func TestIntents(t *testing.T) {
 	}
 }
 
-func TestLastingAllowsShareAPolicy(t *testing.T) {
+func TestPermanentAllowsShareAPolicy(t *testing.T) {
 	source := sourceOf(t, cluster(), native("closed", "podSelector: {}, policyTypes: [Ingress, Egress]"))
 	const byPeer = "web-to-db; db-from-web; web-to-192-0-2-9"
 	for _, c := range []struct {

@@ -14,9 +14,9 @@ import (
 )
 
 const (
-	// PluginManager and LastingManager are the field managers of the plugin.
-	PluginManager  = "kubectl-bulkhead"
-	LastingManager = "bulkhead"
+	// PluginManager and PermanentManager are the field managers of the plugin.
+	PluginManager    = "kubectl-bulkhead"
+	PermanentManager = "bulkhead"
 	// ChangeCause is the annotation that has the message of the latest command.
 	ChangeCause = "kubernetes.io/change-cause"
 
@@ -138,7 +138,7 @@ func repetitions[C journaled](changes []api.ObjectChange, commands []C) func(obj
 // MayBePlugin reports whether a list of field managers has one of the plugin. A deletion has no manager.
 func MayBePlugin(managers string) bool {
 	names := strings.FieldsFunc(managers, func(r rune) bool { return r == ' ' || r == ',' })
-	return len(names) == 0 || slices.Contains(names, PluginManager) || slices.Contains(names, LastingManager)
+	return len(names) == 0 || slices.Contains(names, PluginManager) || slices.Contains(names, PermanentManager)
 }
 
 // isEdit reports whether the edit in an entry is the one that a daemon saw.

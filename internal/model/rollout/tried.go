@@ -49,14 +49,14 @@ func (r *Run) measureTried(ctx context.Context, step *Step) *Tried {
 
 	// A job runs only briefly, and no call can be missing between its runs. Beside other services, it therefore limits
 	// the time only by the age of its policies.
-	hasLasting := slices.ContainsFunc(step.Services, r.Facts.runsAllTheTime)
+	hasLongRunning := slices.ContainsFunc(step.Services, r.Facts.runsAllTheTime)
 	observations := r.observe(ctx, since)
 
 	var least *Tried
 	for _, service := range step.Services {
 		o, recorded := observations[service]
 		t := Tried{Recorded: recorded}
-		if hasLasting && !r.Facts.runsAllTheTime(service) {
+		if hasLongRunning && !r.Facts.runsAllTheTime(service) {
 			t.Recorded = true
 			if o.Observed == 0 {
 				t.NotRun = []string{r.Facts.Words.Name(service)}

@@ -79,7 +79,7 @@ func isAdoptable(p *policy.Policy) bool {
 }
 
 // adoptable returns the file for an active policy, without the metadata of other tools. It is empty unless the policy is a
-// separate one with a lasting effect.
+// separate one with a permanent effect.
 func adoptable(text string, now time.Time) (string, error) {
 	if !strings.Contains(text, policytext.SeparateAnnotation) && !strings.Contains(text, "lookups") {
 		return "", nil // saves parsing it
@@ -89,12 +89,12 @@ func adoptable(text string, now time.Time) (string, error) {
 		return "", nil
 	}
 
-	lasting := *p
+	permanent := *p
 	for _, d := range []policy.Direction{policy.Ingress, policy.Egress} {
-		policytext.SetRules(&lasting, d, policytext.Without(p.Rules(d), func(r policy.Rule) bool { return !r.Expires.IsZero() }))
+		policytext.SetRules(&permanent, d, policytext.Without(p.Rules(d), func(r policy.Rule) bool { return !r.Expires.IsZero() }))
 		policytext.SetRules(p, d, policytext.Without(p.Rules(d), func(r policy.Rule) bool { return isExpired(r, now) }))
 	}
-	if policytext.Pointless(&lasting) {
+	if policytext.Pointless(&permanent) {
 		return "", nil
 	}
 	p.Labels, p.Annotations = nil, policytext.Settings(p)

@@ -43,14 +43,14 @@ func (w *Writer) WithdrawDormant(c Call, keep func(policy.Key) bool) (removed bo
 }
 
 func (w *Writer) withdrawDormant(s *side, keep func(policy.Key) bool) error {
-	from := w.withAccepted(s, w.isLastingRuleOf)
+	from := w.withAccepted(s, w.isPermanentRuleOf)
 	if len(from) == 0 {
 		return errNotDormant
 	}
-	if err := w.withdraw(s, from, w.isLastingRuleOf); err != nil {
+	if err := w.withdraw(s, from, w.isPermanentRuleOf); err != nil {
 		return err
 	}
-	if _, denying := w.matchedRules(s, w.setOf(s)); len(denying) > 0 || len(w.withAccepted(s, w.isLastingRuleOf)) == len(from) {
+	if _, denying := w.matchedRules(s, w.setOf(s)); len(denying) > 0 || len(w.withAccepted(s, w.isPermanentRuleOf)) == len(from) {
 		return errNotDormant
 	}
 
@@ -70,9 +70,9 @@ func (w *Writer) withdrawDormant(s *side, keep func(policy.Key) bool) error {
 	return nil
 }
 
-// isLastingRuleOf reports whether a rule matches all of a side and nothing else, and does not expire. Narrower and temporary
+// isPermanentRuleOf reports whether a rule matches all of a side and nothing else, and does not expire. Narrower and temporary
 // rules are decisions of their own.
-func (w *Writer) isLastingRuleOf(s *side, p *policy.Policy, rule policy.Rule) bool {
+func (w *Writer) isPermanentRuleOf(s *side, p *policy.Policy, rule policy.Rule) bool {
 	if !rule.Expires.IsZero() || !w.matchesOnly(s, p, rule) {
 		return false
 	}

@@ -51,7 +51,7 @@ func TestPoliciesAreValidAndDistinct(t *testing.T) {
 	}
 }
 
-func TestLastingPolicyIsNoTrial(t *testing.T) {
+func TestPermanentPolicyIsNoTrial(t *testing.T) {
 	for _, spec := range []string{
 		"{podSelector: {}, ingress: [{expires: 2027-03-01}]}",
 		"{podSelector: {}, isolate: false, ingress: [{}]}",

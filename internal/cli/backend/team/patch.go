@@ -119,8 +119,8 @@ func (n *namespace) withImposedIsolation() (*state.State, error) {
 		all[state.PolicyRefOf(&p)] = state.Policy{Policy: p} // without a source, it is never edited
 	}
 	for key, e := range n.published {
-		add(key.Client, lastingSides(e).Egress, networkingv1.PolicyTypeEgress)
-		add(key.Server, lastingSides(e).Ingress, networkingv1.PolicyTypeIngress)
+		add(key.Client, permanentSides(e).Egress, networkingv1.PolicyTypeEgress)
+		add(key.Server, permanentSides(e).Ingress, networkingv1.PolicyTypeIngress)
 	}
 
 	policies, _, err := n.state.Policies.With(all, n.now)
@@ -131,7 +131,7 @@ func (n *namespace) withImposedIsolation() (*state.State, error) {
 // permissions that the patch gains by preceding a Deny rule of those policies, which the writer cannot see.
 func (n *namespace) checkOthers(b *patch.Builder, r *api.PatchRequest) (gains []api.PermissionChange) {
 	comparedAt := n.now
-	if r.Until.IsZero() { // a lasting permission is a gain over a temporary one
+	if r.Until.IsZero() { // a permanent permission is a gain over a temporary one
 		comparedAt = effect.Forever
 	}
 	before, after := n.evaluator(b.Writer.Set.At(comparedAt)), n.evaluator(b.Writer.Result().At(n.now))
@@ -147,7 +147,7 @@ func (n *namespace) checkOthers(b *patch.Builder, r *api.PatchRequest) (gains []
 		if !known {
 			continue
 		}
-		sides := lastingSides(e)
+		sides := permanentSides(e)
 		if r.Deny {
 			if all.Verdict == policy.Allow {
 				b.Obstaclef("%s stays allowed by a policy that administrators manage", key)
@@ -184,7 +184,7 @@ func (n *namespace) checkOthers(b *patch.Builder, r *api.PatchRequest) (gains []
 // all other policies.
 func (n *namespace) evaluator(set *policy.Set) func(*servicegraph.Edge) (own, all policy.Decision, known bool) {
 	s := n.state.WithSet(set)
-	alone, combined := s.World(), n.worldWith(s, lastingSides)
+	alone, combined := s.World(), n.worldWith(s, permanentSides)
 	alone.Outcome, combined.Outcome = regardlessOfModes, regardlessOfModes
 
 	return func(e *servicegraph.Edge) (own, all policy.Decision, known bool) {

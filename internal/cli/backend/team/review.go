@@ -12,17 +12,17 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// review lists the calls that no lasting rule allows, including those that pass during a trial or in mode alert. A team
+// review lists the calls that no permanent rule allows, including those that pass during a trial or in mode alert. A team
 // cannot record decisions, so a call leaves the list when it has its rules.
 func (n *namespace) review() api.Review {
 	out := api.Review{Held: []api.HeldEdge{}, Incomplete: n.gaps}
-	lasting := n.lastingWorld()
+	permanent := n.permanentWorld()
 	present := n.world(n.state)
-	out.Upstreams = patch.UpstreamsWithoutRule(n.view, n.used(), lasting.Judge)
+	out.Upstreams = patch.UpstreamsWithoutRule(n.view, n.used(), permanent.Judge)
 
 	for _, e := range n.used() {
 		seen := resolve.SeenEdge(n.view, &e)
-		d, _, known := lasting.Strictest(&seen)
+		d, _, known := permanent.Strictest(&seen)
 		if !known || d.Verdict == policy.Allow || e.Refused() {
 			continue
 		}

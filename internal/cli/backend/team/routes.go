@@ -18,7 +18,7 @@ import (
 // routes implements api.PathRoutes from the published calls of routes.
 func (g *Graphs) routes(ctx context.Context, n *namespace) api.Routes {
 	out := api.Routes{Routes: []api.Route{}, Notes: slices.Clone(n.gaps)}
-	world := n.lastingWorld()
+	world := n.permanentWorld()
 	published := map[string]bool{}
 
 	for _, key := range n.keys() {

@@ -17,17 +17,17 @@ import (
 // world evaluates connections against policies of the namespace and the published decisions of all other policies.
 func (n *namespace) world(s *state.State) simulate.World { return n.worldWith(s, presentSides) }
 
-// lastingWorld is like world for the active policies, without the rules that expire and regardless of modes.
-func (n *namespace) lastingWorld() simulate.World {
-	w := n.worldWith(n.state.Permanent(), lastingSides)
+// permanentWorld is like world for the active policies, without the rules that expire and regardless of modes.
+func (n *namespace) permanentWorld() simulate.World {
+	w := n.worldWith(n.state.Permanent(), permanentSides)
 	w.Outcome = regardlessOfModes
 	return w
 }
 
 func regardlessOfModes(d policy.Decision, _ policy.Connection) policy.Verdict { return d.Verdict }
 
-func lastingSides(e *servicegraph.Edge) *servicegraph.Sides {
-	return cmp.Or(e.Lasting, presentSides(e))
+func permanentSides(e *servicegraph.Edge) *servicegraph.Sides {
+	return cmp.Or(e.Permanent, presentSides(e))
 }
 
 func presentSides(e *servicegraph.Edge) *servicegraph.Sides {

@@ -37,7 +37,7 @@ func versionOf(g *servicegraph.Graph, content digest, at time.Time) version {
 		v.denials += o.Denied() + o.WouldDeny()
 		fmt.Fprintln(shape, o.ID(), e.Declared, e.Verdict, e.Egress, e.Ingress, o.Allowed(), o.Held != "", o.Decision.At.Unix(),
 			magnitude(o.Passed()), magnitude(o.Denied()), o.WouldDeny() > 0, len(o.VIPs.Items), o.NameList(), len(o.Addrs.Items),
-			len(o.MergedNames()), e.Lasting, e.Routes, o.Waiver)
+			len(o.MergedNames()), e.Permanent, e.Routes, o.Waiver)
 	}
 	for _, a := range g.Alerts {
 		fmt.Fprintln(shape, a.ID, a.Kind, a.First.Unix(), a.Title)

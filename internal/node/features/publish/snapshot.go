@@ -28,7 +28,7 @@ type snapshot struct {
 	observers map[string]bool // nodes that report connections
 	minModes  *desired.Modes  // without the policies that namespaces own
 	present   worlds
-	lasting   *worlds // without the rules that expire; nil if there are none
+	permanent *worlds // without the rules that expire; nil if there are none
 
 	edges    map[identity.Service][]*edge
 	alerts   map[string][]*alert.Alert // by namespace/name of the service
@@ -85,8 +85,8 @@ func (p *Publisher) newSnapshot(ev *observe.Evidence) *snapshot {
 		nodePorts: map[nodePort][]identity.Service{},
 	}
 	s.minModes = state.Modes.UnderSet(s.present.imposed.Set)
-	if lasting := state.Permanent(); lasting != state {
-		s.lasting = newWorlds(lasting.At(ev.View), namespaced)
+	if permanent := state.Permanent(); permanent != state {
+		s.permanent = newWorlds(permanent.At(ev.View), namespaced)
 	}
 	s.indexWorkloads()
 	s.indexEdges()
@@ -210,9 +210,9 @@ func (s *snapshot) publishedEdge(e *edge, namespace string) (servicegraph.Edge, 
 		Egress:   sides.Egress,
 		Ingress:  sides.Ingress,
 	}
-	if s.lasting != nil {
-		if later := s.lasting.sides(&seen, namespace); later != sides {
-			out.Lasting = &later
+	if s.permanent != nil {
+		if later := s.permanent.sides(&seen, namespace); later != sides {
+			out.Permanent = &later
 		}
 	}
 

@@ -285,7 +285,7 @@ func TestTeamFollowsThePriorityOfAGlobalPolicy(t *testing.T) {
 	}
 }
 
-func TestTeamSeesThatAPermissionBecomesLasting(t *testing.T) {
+func TestTeamSeesThatAPermissionBecomesPermanent(t *testing.T) {
 	c := newCluster(t)
 	c.pod("shop/web")
 	c.applyPolicies("apiVersion: bulkhead.dev/v1alpha1\nkind: GlobalPolicy\nmetadata: {name: global}\n" +

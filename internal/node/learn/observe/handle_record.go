@@ -55,7 +55,7 @@ type Call struct {
 type Evaluation struct {
 	State    *desired.Snapshot
 	Decision policy.Decision // regardless of modes
-	Waiver   flow.Waiver     // why the connection passed, if no lasting rule allows it
+	Waiver   flow.Waiver     // why the connection passed, if no permanent rule allows it
 }
 
 // Lesson is the result of adding a call to the graph and the baselines.

@@ -24,7 +24,7 @@ func (c *Call) passedReporter() bool {
 	return c.Record.Event == flow.Usage || (c.Record.Event == flow.NewConnection && c.Record.Verdict != policy.Deny)
 }
 
-// waiver returns why a connection passed the reporting end although no lasting rule allows it.
+// waiver returns why a connection passed the reporting end although no permanent rule allows it.
 func (ob *Observer) waiver(state *desired.Snapshot, c *Call, d policy.Decision) flow.Waiver {
 	if !c.passedReporter() {
 		return ""
@@ -35,8 +35,8 @@ func (ob *Observer) waiver(state *desired.Snapshot, c *Call, d policy.Decision) 
 	case d.Ingress.Verdict != policy.Allow:
 		return waiverOfMode(state, serverMode(state, c))
 	}
-	lasting := state.Permanent()
-	if lasting != state && d.Verdict == policy.Allow && lasting.Decide(c.Connection()).Verdict != policy.Allow {
+	permanent := state.Permanent()
+	if permanent != state && d.Verdict == policy.Allow && permanent.Decide(c.Connection()).Verdict != policy.Allow {
 		return flow.ByTemporaryRule
 	}
 	isolated := d.Egress.Isolated || d.Ingress.Isolated

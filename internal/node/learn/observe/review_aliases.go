@@ -26,8 +26,8 @@ func (ob *Observer) holdRefusedHosts(holds map[flow.Key]flow.Hold, view *identit
 		if !reachesRefused || e.Count() == 0 || !e.Decision.At.IsZero() || holds[e.Key].Reason != "" {
 			continue
 		}
-		own, _ := ob.lastingDecision(view, e)
-		world, _ := ob.lastingDecision(view, &flow.Edge{Key: e.Wide()})
+		own, _ := ob.permanentDecision(view, e)
+		world, _ := ob.permanentDecision(view, &flow.Edge{Key: e.Wide()})
 		if own.Egress.Rule == "" || own.Egress.Rule == world.Egress.Rule {
 			holds[e.Key] = flow.Hold{Reason: reasonRefusedHost, OnlyWaived: true}
 		}

@@ -27,8 +27,8 @@ func (ob *Observer) Review(ctx context.Context) (api.Review, error) {
 			out.Unseen = append(out.Unseen, dependencyRow(d))
 		}
 	}
-	lasting := ob.desired.Snapshot().At(ev.View).WithoutQuarantines().Permanent()
-	out.Upstreams = patch.UpstreamsWithoutRule(ev.View, ev.Edges, lasting.World().Judge)
+	permanent := ob.desired.Snapshot().At(ev.View).WithoutQuarantines().Permanent()
+	out.Upstreams = patch.UpstreamsWithoutRule(ev.View, ev.Edges, permanent.World().Judge)
 
 	pools := ev.heldPools()
 	listed := map[flow.Pool]bool{}

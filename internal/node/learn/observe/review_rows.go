@@ -32,7 +32,7 @@ func (ob *Observer) reviewRow(ev *Evidence, e *flow.Edge) api.HeldEdge {
 		return api.HeldEdge{}
 	}
 	row := api.HeldEdge{Edge: apirow.Edge(e)}
-	decision, known := ob.lastingDecision(ev.View, e)
+	decision, known := ob.permanentDecision(ev.View, e)
 	if known && impact.HasClientAddresses(e) {
 		decision, row.Addresses, known = ob.decideOutsideClients(ev.View, e)
 		if !known && !decided {
@@ -213,13 +213,13 @@ func (ob *Observer) reachesNoServer(ev *Evidence, e *flow.Edge) bool {
 	return !slices.Contains(server.Listening, identity.ContainerPort{Protocol: e.Protocol, Port: e.Port})
 }
 
-// lastingDecision evaluates an edge without quarantines and without the rules that expire. It returns the first denial
+// permanentDecision evaluates an edge without quarantines and without the rules that expire. It returns the first denial
 // among the workloads of its ends, and false if an end is unknown.
-func (ob *Observer) lastingDecision(view *identity.View, e *flow.Edge) (d policy.Decision, known bool) {
+func (ob *Observer) permanentDecision(view *identity.View, e *flow.Edge) (d policy.Decision, known bool) {
 	return decideEdge(ob.desired.Snapshot().At(view).WithoutQuarantines().Permanent(), e)
 }
 
-// decideOutsideClients is like lastingDecision, without the addresses that a user has denied. denied is the value of
+// decideOutsideClients is like permanentDecision, without the addresses that a user has denied. denied is the value of
 // [api.HeldEdge.Addresses].
 func (ob *Observer) decideOutsideClients(view *identity.View, e *flow.Edge) (d policy.Decision, denied []string, known bool) {
 	s := ob.desired.Snapshot().At(view).WithoutQuarantines().Permanent()
@@ -238,15 +238,15 @@ func decideEdge(s *state.State, e *flow.Edge) (d policy.Decision, known bool) {
 	return d, known
 }
 
-// isDenied reports whether the lasting rules deny an edge.
+// isDenied reports whether the permanent rules deny an edge.
 func (ob *Observer) isDenied(view *identity.View, e *flow.Edge) bool {
-	d, known := ob.lastingDecision(view, e)
+	d, known := ob.permanentDecision(view, e)
 	return known && d.Verdict != policy.Allow
 }
 
-// hasRule reports whether a lasting rule allows an edge.
+// hasRule reports whether a permanent rule allows an edge.
 func (ob *Observer) hasRule(view *identity.View, e *flow.Edge) bool {
-	d, known := ob.lastingDecision(view, e)
+	d, known := ob.permanentDecision(view, e)
 	return known && allowedByRule(d)
 }
 

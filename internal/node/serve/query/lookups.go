@@ -119,8 +119,8 @@ func (q *Service) Lookups(ctx context.Context) (api.Lookups, error) {
 			members[e.Service.String()] = list[:1]
 		}
 	}
-	lasting := effect.Permanent(current.Policies.Set)
-	universe := effect.NewUniverse(current.View, lasting)
+	permanent := effect.Permanent(current.Policies.Set)
+	universe := effect.NewUniverse(current.View, permanent)
 
 	blocked := impact.BlockedNames(current, q.Observer.Edges())
 	var silent []string
@@ -135,7 +135,7 @@ func (q *Service) Lookups(ctx context.Context) (api.Lookups, error) {
 		row := lookupRow(current, w, nodes)
 		concerns := func(node string) bool { return servicesOn[node] == nil || servicesOn[node][w.Service] }
 		row.Unaffected = len(silent) > 0 && !slices.ContainsFunc(silent, concerns)
-		row.Ruled, row.Open = namedEgress(universe, lasting, w)
+		row.Ruled, row.Open = namedEgress(universe, permanent, w)
 		isBlocked := func(name string) bool { return blocked[impact.CalledName{Client: w.Service, Name: name}] }
 		row.Names = sortedWithout(row.Names, func(name string) bool {
 			return isBlocked(name) || slices.ContainsFunc(row.Ruled, func(pattern string) bool { return policy.MatchesName(pattern, name) })

@@ -27,9 +27,9 @@ func TestQuarantineNeedsConfirmation(t *testing.T) {
 	}
 
 	for _, tt := range []struct {
-		report  state.Report
-		want    string
-		lasting bool
+		report     state.Report
+		want       string
+		persistent bool
 	}{
 		{with(true, state.Rules{Quarantine: "why"}), "", true},
 		{with(false, state.Rules{Quarantine: "for an alert"}), "", true},
@@ -39,9 +39,9 @@ func TestQuarantineNeedsConfirmation(t *testing.T) {
 		{with(true, state.Rules{Quarantine: "why", Problem: "refused"}), "refused", true},
 		{state.Report{Missing: "timeout"}, "no answer", false},
 	} {
-		got, lasting := whyNotCutOff(state.NewTable(s, map[string]state.Report{"b": tt.report}), w)
-		if !strings.Contains(got, tt.want) || (got == "") != (tt.want == "") || lasting != tt.lasting {
-			t.Errorf("%+v: got %q, %t, want %q, %t", tt.report, got, lasting, tt.want, tt.lasting)
+		got, persistent := whyNotCutOff(state.NewTable(s, map[string]state.Report{"b": tt.report}), w)
+		if !strings.Contains(got, tt.want) || (got == "") != (tt.want == "") || persistent != tt.persistent {
+			t.Errorf("%+v: got %q, %t, want %q, %t", tt.report, got, persistent, tt.want, tt.persistent)
 		}
 	}
 

@@ -45,17 +45,17 @@ func (q *Service) awaitQuarantine(ctx context.Context, orders []state.Quarantine
 			if !w.HostNetwork && !table.Counts(w) {
 				continue
 			}
-			problem, lasting := whyNotCutOff(table, w)
+			problem, persistent := whyNotCutOff(table, w)
 			if lift {
-				problem, lasting = whyNotReleased(table, w, orders)
+				problem, persistent = whyNotReleased(table, w, orders)
 			} else if cause != nil && ignoresOrders(table, w) {
-				lasting = false
+				persistent = false
 				if !requested {
 					q.Alerting.RequestQuarantine(cause, orders[0].Until)
 					requested = true
 				}
 			}
-			pending = pending || problem != "" && !lasting
+			pending = pending || problem != "" && !persistent
 			rows = append(rows, quarantinedRow(view, w, problem))
 		}
 
@@ -83,9 +83,9 @@ func followsBoth(t *state.Table, w *identity.Workload) bool {
 	return !report.SkipsOrdered && !ignoresOrders(t, w)
 }
 
-// whyNotCutOff explains why the node of a workload does not confirm its quarantine, or returns "". lasting means that
+// whyNotCutOff explains why the node of a workload does not confirm its quarantine, or returns "". persistent means that
 // waiting is useless.
-func whyNotCutOff(t *state.Table, w *identity.Workload) (why string, lasting bool) {
+func whyNotCutOff(t *state.Table, w *identity.Workload) (why string, persistent bool) {
 	_, rules := t.ReportOf(w)
 	switch p := t.Of(w); {
 	case p.Status == api.ProtectionNone:
@@ -99,7 +99,7 @@ func whyNotCutOff(t *state.Table, w *identity.Workload) (why string, lasting boo
 }
 
 // whyNotReleased is like whyNotCutOff for some lifts.
-func whyNotReleased(t *state.Table, w *identity.Workload, lifts []state.QuarantineOrder) (why string, lasting bool) {
+func whyNotReleased(t *state.Table, w *identity.Workload, lifts []state.QuarantineOrder) (why string, persistent bool) {
 	for _, o := range t.State.Ordered.List() {
 		if !o.Covers(w) {
 			continue

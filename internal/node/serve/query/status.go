@@ -66,11 +66,11 @@ func (q *Service) localStatus(ctx context.Context, _ struct{}) (api.Status, erro
 	s.Counters.Denied, s.Counters.WouldDeny = q.Observer.Denials()
 	s.Counters.DeniedLookups, s.Counters.WouldDenyLookups = q.Dataplane.LookupDenials()
 	s.Counters.Alerts = q.Pipeline.Stats().Sent
-	lasting, errs := q.Health.Problems()
-	lasting = append(lasting, q.clientWarnings(view)...)
-	lasting = append(lasting, q.backendWarnings(q.Desired.Snapshot().At(view))...)
+	persistent, errs := q.Health.Problems()
+	persistent = append(persistent, q.clientWarnings(view)...)
+	persistent = append(persistent, q.backendWarnings(q.Desired.Snapshot().At(view))...)
 	s.PolicyErrors = errs
-	s.SetWarnings(append(lasting, apirow.PlainWarnings(q.warnings(state, view, s.Counters))...))
+	s.SetWarnings(append(persistent, apirow.PlainWarnings(q.warnings(state, view, s.Counters))...))
 	s.Unprotected = q.Attach.LastUnprotected()
 	s.FailingStarts = q.Outage.FailingStarts()
 	confDir, pods := q.Attach.Chain()

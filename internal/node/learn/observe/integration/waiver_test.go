@@ -53,7 +53,7 @@ func (s *scene) setSwitch() {
 	}
 }
 
-// TestPolicyOutranksEvidence verifies that a connection without a lasting rule awaits a decision, whatever let it pass.
+// TestPolicyOutranksEvidence verifies that a connection without a permanent rule awaits a decision, whatever let it pass.
 func TestPolicyOutranksEvidence(t *testing.T) {
 	both := []flow.Record{egress(cart, 81), egress(cart, 81, atCart), egress(cart, 81, usage), egress(cart, 81, atCart, usage)}
 	temporary := strings.Replace(webToCart, "egress: [", "egress: [{ports: [{port: 81}], expires: 2999-01-01}, ", 1)
@@ -97,8 +97,8 @@ func TestPolicyOutranksEvidence(t *testing.T) {
 	}
 }
 
-// TestLastingRuleEndsHold verifies that writing the rule by hand counts as the decision.
-func TestLastingRuleEndsHold(t *testing.T) {
+// TestPermanentRuleEndsHold verifies that writing the rule by hand counts as the decision.
+func TestPermanentRuleEndsHold(t *testing.T) {
 	s := newScene(t)
 	s.apply("learn", webToCart)
 	s.handle(egress(cart, 81), egress(cart, 81, atCart))
