@@ -10,25 +10,25 @@ import (
 // callsPerRequest limits the duration of one request of [TryDenials].
 const callsPerRequest = 256
 
-// Fork returns a Builder for a trial, whose edits and obstacles do not reach b. It shares the indexes of b, which are costly.
+// Fork returns a Builder whose edits and obstacles do not reach b. It shares the indexes of b, which are costly.
 func (b *Builder) Fork() *Builder {
 	return &Builder{Writer: b.Writer.Fork(), source: b.source, request: b.request, active: b.active}
 }
 
-// TrySeparately answers [api.PatchRequest.Separately], if that is set. check may be nil, or add obstacles to each trial.
-func (b *Builder) TrySeparately(check func(trial *Builder)) {
+// TrySeparately answers [api.PatchRequest.Separately], if that is set. check may be nil, or add obstacles to each fork.
+func (b *Builder) TrySeparately(check func(fork *Builder)) {
 	if !b.request.Separately {
 		return
 	}
 	for _, named := range b.request.Calls {
-		trial := b.Fork()
-		_ = trial.DecideNamed(named) // an unknown name is no obstacle, and must not end the other trials
+		fork := b.Fork()
+		_ = fork.DecideNamed(named) // an unknown name is no obstacle, and must not end the loop
 		if check != nil {
-			check(trial)
+			check(fork)
 		}
-		if len(trial.Patch.Obstacles) > 0 {
+		if len(fork.Patch.Obstacles) > 0 {
 			b.Patch.Failing = append(b.Patch.Failing, named.Connection)
-			b.Cover(slices.Concat(trial.decided, trial.covered)...)
+			b.Cover(slices.Concat(fork.decided, fork.covered)...)
 		}
 	}
 }

@@ -63,7 +63,7 @@ func (g *Graphs) Patch(ctx context.Context, r api.PatchRequest) (api.Patch, erro
 	for _, name := range assumed {
 		b.Notef("your role cannot check that %s exists; the rule applies to that exact service name and port", name)
 	}
-	b.TrySeparately(func(trial *patch.Builder) { n.checkOthers(trial, &r) })
+	b.TrySeparately(func(fork *patch.Builder) { n.checkOthers(fork, &r) })
 	gains := n.checkOthers(b, &r)
 	if b.Withhold(command.Command.RestrictsLookups) {
 		b.Notef("only a cluster administrator can run protect --lookups, because it needs the daemons")

@@ -27,13 +27,13 @@ func (q *Service) CheckDenials(list []alert.Alert) []alert.Alert {
 	})
 
 	isRefused := func(a *alert.Alert) bool {
-		trial := builder().Fork()
+		fork := builder().Fork()
 		for _, edge := range alerting.EdgesOf(a) {
 			for _, e := range alerting.WithAddresses(known, a, edge) {
-				q.patchEdge(trial, r, a, e, trial.Decide)
+				q.patchEdge(fork, r, a, e, fork.Decide)
 			}
 		}
-		return len(trial.Patch.Obstacles) > 0
+		return len(fork.Patch.Obstacles) > 0
 	}
 	view := q.Index.View()
 	hasEnded := func(a *alert.Alert) bool { return !view.Partial && len(runningClients(view, a)) == 0 }
