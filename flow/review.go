@@ -161,10 +161,10 @@ func (r *reviewer) bypassesService(e *Edge) bool {
 // kind of call regularly, the behavior of all clients together decides.
 func (r *reviewer) prefersServices(client End) bool {
 	h := r.habits[client]
-	if h.viaService == 0 && h.bare == 0 {
-		return r.all.viaService > r.all.bare
+	if h.viaService == 0 && h.direct == 0 {
+		return r.all.viaService > r.all.direct
 	}
-	return h.viaService >= h.bare
+	return h.viaService >= h.direct
 }
 
 // probing returns the probe that an edge belongs to. It returns nil if the edge predates the probe or another workload

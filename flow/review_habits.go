@@ -44,7 +44,7 @@ type target struct {
 // not count.
 type habits struct {
 	viaService int  // number of edges that go through a Service
-	bare       int  // number of edges that go to a pod's own address, although the port is behind a Service
+	direct     int  // number of edges that go to a pod's own address, although the port is behind a Service
 	unnamed    bool // calls outside hosts by their addresses
 	resolves   bool // makes DNS queries
 	controller bool // calls the Kubernetes API server from its start
@@ -77,7 +77,7 @@ func newReviewer(edges []Edge, v *identity.View) *reviewer {
 		h := r.habitsOf(list)
 		r.habits[client] = h
 		r.all.viaService += h.viaService
-		r.all.bare += h.bare
+		r.all.direct += h.direct
 		r.findProbes(client.Service, list)
 	}
 	r.findTransfers(edges)
@@ -172,7 +172,7 @@ func (r *reviewer) habitsOf(list []*Edge) (h habits) {
 		case len(e.VIPs.Items) > 0:
 			h.viaService++
 		case habit && e.AtClient.Allowed > 0 && r.behindService[target{e.Server, e.Protocol, e.Port}]:
-			h.bare++
+			h.direct++
 		}
 	}
 	return h

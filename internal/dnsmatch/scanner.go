@@ -50,11 +50,12 @@ const (
 
 // questionEnds match the end of a name, which is the root or a pointer, and a type and class that resolvers forward.
 var questionEnds = []pattern{
-	{between(fewRecords+1, 255), zero, anyByte, anyByte, zero, isForwarded},
-	{between(0xc0, 0xc1), anyByte, anyByte, anyByte, zero, isForwarded},
+	{between(fewRecords+1, 255), zero, anyByte, anyByte, zero, isINOrANY},
+	{between(0xc0, 0xc1), anyByte, anyByte, anyByte, zero, isINOrANY},
 }
 
-func isForwarded(class int) bool { return class == classIN || class == classANY }
+// isINOrANY reports whether a DNS class is one of the two for which resolvers forward a query.
+func isINOrANY(class int) bool { return class == classIN || class == classANY }
 
 // addScanner adds the states for the rest of a packet. It returns those that follow the type of an OPT record, the
 // first byte of another record, and a run of zeros.
@@ -117,7 +118,7 @@ func (s *scanner) afterByte(h headerSearch, c int) State {
 	switch {
 	case next.suspicion == confirmed:
 		return Denied
-	case isPlain && next.suspicion == atType: // what Name accepts gives the suspected root no class that is forwarded
+	case isPlain && next.suspicion == atType: // what Name accepts gives the suspected root neither class IN nor ANY
 		return s.found
 	case next.suspicion != cleared && (isPlain || hasAnswers): // only one header can be followed
 		return Denied

@@ -4,7 +4,7 @@ package dnsmatch
 //
 // Legal options spell such a header if one ends in 00 01, as the client subnets 1.0.0.0/8 and 10.0.1.0/24 do. The code and
 // length of the next option, and the code of a third, are then the other counts. The length of that third option begins
-// the name. The suspicion is cleared if this name is the root, or one label of padding, and its class is not forwarded.
+// the name. The suspicion is cleared if this name is the root, or one label of padding, and its class is neither IN nor ANY.
 //
 // So a legal query over TCP is denied if that next option has one or two bytes and begins with zero, or if an empty
 // option follows and then one of 256 bytes or more that is not padding. After 1.0.0.0/8, so is one client cookie in 4,000.
@@ -43,7 +43,7 @@ func (s suspicion) advance(c int) suspicion {
 	case s == cleared,
 		s == atLastCount && c > fewRecords,
 		s == atClass && c != 0,
-		s == atLowClass && !isForwarded(c),
+		s == atLowClass && !isINOrANY(c),
 		s == inPadding+zerosOfPadding-1 && c == 0:
 		return cleared
 	case s == atName && c > longestLabelOfPadding,

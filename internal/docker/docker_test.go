@@ -78,7 +78,7 @@ func TestUninstallWhileStopped(t *testing.T) {
 		write(t, in.backupFile(), string(record))
 		write(t, dir+"/containers/1/config.v2.json", `{"Name":"/web"}`)
 		write(t, dir+"/containers/1/hostconfig.json", `{"Runtime":"`+tt.runtime+`"}`)
-		file := write(t, scriptFile(b.SettingsFile), string(registeredText(call{"/usr/bin/bulkhead-cni", dir, cni.DefaultConfig()}, "", []string{"runc"})))
+		file := write(t, scriptFile(b.SettingsFile), string(registeredText(invocation{"/usr/bin/bulkhead-cni", dir, cni.DefaultConfig()}, "", []string{"runc"})))
 		if err := in.unregister(context.Background()); err != nil {
 			t.Fatalf("%s: %v", name, err)
 		}

@@ -52,15 +52,15 @@ func (in Installer) Install(ctx context.Context, program string, c *cni.Config, 
 			return false, err
 		}
 	}
-	call := call{program, h.active.DockerRootDir, c}
-	wrote, obstacle, err := in.installWrapper(ctx, h, call)
+	inv := invocation{program, h.active.DockerRootDir, c}
+	wrote, obstacle, err := in.installWrapper(ctx, h, inv)
 	if err != nil {
 		return false, err
 	}
 	if obstacle == "" {
-		changed, err = in.retire(ctx, h, call)
+		changed, err = in.retire(ctx, h, inv)
 	} else {
-		changed, err = in.register(ctx, h, call, obstacle)
+		changed, err = in.register(ctx, h, inv, obstacle)
 	}
 	if err == nil && c.IsOpen() {
 		in.startRefused(ctx)
@@ -69,7 +69,7 @@ func (in Installer) Install(ctx context.Context, program string, c *cni.Config, 
 }
 
 // installWrapper writes the wrapper if Docker's runtime runc can use it. obstacle is why the default runtime does not.
-func (in Installer) installWrapper(ctx context.Context, h *host, c call) (changed bool, obstacle string, err error) {
+func (in Installer) installWrapper(ctx context.Context, h *host, c invocation) (changed bool, obstacle string, err error) {
 	obstacle = h.obstacle()
 	if obstacle != "" && !hasWrapper() { // an existing wrapper is kept up to date in any case
 		return false, obstacle, nil

@@ -61,7 +61,7 @@ func readPrevious(file string) string {
 }
 
 // registeredText returns the script that wraps a runtime.
-func registeredText(c call, previous string, command []string) []byte {
+func registeredText(c invocation, previous string, command []string) []byte {
 	return []byte(fmt.Sprintf(registeredHead, previous) + c.text(shellWords(command...), ""))
 }
 
@@ -93,7 +93,7 @@ func (h *host) checkRegistrable() error {
 }
 
 // register makes the registered script the default runtime. obstacle is why the wrapper does not suffice.
-func (in Installer) register(ctx context.Context, h *host, c call, obstacle string) (changed bool, err error) {
+func (in Installer) register(ctx context.Context, h *host, c invocation, obstacle string) (changed bool, err error) {
 	if h.settings.defaultRuntime() != runtimeName && in.Scope != Everything {
 		if in.Scope == NoNewRisks {
 			fmt.Fprintf(in.Out, "Docker does not wait for rules, because %s; run: bulkhead-cni install\n", obstacle)

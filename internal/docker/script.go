@@ -17,8 +17,8 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 )
 
-// call is how a script calls bulkhead-cni.
-type call struct {
+// invocation is how a script calls bulkhead-cni.
+type invocation struct {
 	program  string
 	dataRoot string
 	config   *cni.Config
@@ -69,7 +69,7 @@ var (
 
 // text returns the end of a script. runtime is the shell text that runs the real runtime, and docker is a part of the
 // arguments that only Docker's calls have.
-func (c call) text(runtime, docker string) string {
+func (c invocation) text(runtime, docker string) string {
 	policy := "closed"
 	crashed := refuseAfterCrash
 	if c.config.Open {

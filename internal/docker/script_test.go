@@ -25,7 +25,7 @@ func newTestHost(t *testing.T, config *cni.Config) *testHost {
 	h.execRoot = defaultExecRoot
 	h.searchPath = h.dir + "/local:relative::" + h.dir + "/local/../local:" + h.dir + "/real:/usr/bin:/bin"
 	write(t, h.dir+"/real/runc", "#!/bin/sh\necho runc \"$@\"")
-	write(t, wrapperFile, string(wrapperText(call{h.program, "/data", config}, h.execRoot)))
+	write(t, wrapperFile, string(wrapperText(invocation{h.program, "/data", config}, h.execRoot)))
 	return h
 }
 
@@ -91,7 +91,7 @@ func TestWrapper(t *testing.T) {
 func TestRegisteredScript(t *testing.T) {
 	h := newTestHost(t, cni.DefaultConfig())
 	write(t, h.program, "#!/bin/sh\necho called")
-	file := write(t, h.dir+"/script", string(registeredText(call{h.program, "/data", cni.DefaultConfig()}, "gpu", []string{"runc", "a  b"})))
+	file := write(t, h.dir+"/script", string(registeredText(invocation{h.program, "/data", cni.DefaultConfig()}, "gpu", []string{"runc", "a  b"})))
 	if got := readPrevious(file); got != "gpu" {
 		t.Errorf("previous runtime %q", got)
 	}

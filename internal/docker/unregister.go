@@ -15,7 +15,7 @@ import (
 
 // retire ends a registration that the wrapper has replaced. The script stays, because the template of another tool may
 // name it, and its entry stays or returns while containers name it.
-func (in Installer) retire(ctx context.Context, h *host, c call) (changed bool, err error) {
+func (in Installer) retire(ctx context.Context, h *host, c invocation) (changed bool, err error) {
 	all, err := readContainers(h.active.DockerRootDir)
 	if err != nil {
 		return false, err

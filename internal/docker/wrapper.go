@@ -31,7 +31,7 @@ done
 
 // wrapperText returns the wrapper. It recognizes Docker by the state directory that dockerd passes to runc, which also
 // excludes rootless and nested daemons.
-func wrapperText(c call, execRoot string) []byte {
+func wrapperText(c invocation, execRoot string) []byte {
 	head := bytes.Replace([]byte(wrapperHead), []byte("{self}"), []byte(shellWords(wrapperFile)), 1)
 	return append(head, c.text(`"$runc"`, " --root "+runcRoot(execRoot)+"/")...)
 }

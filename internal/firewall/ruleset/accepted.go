@@ -73,7 +73,7 @@ func (w chainBuilder) acceptedChain() *nft.Chain {
 	allowed := Return()
 	at := w.pairAt(!w.out(), w.out(), "th")
 	addEach(w.exact(w.spec, policy.Ingress, at), allowed, c.Add)
-	addEach(w.wide(w.spec, policy.Ingress, at), allowed, c.Add)
+	addEach(w.nonExact(w.spec, policy.Ingress, at), allowed, c.Add)
 	c.Add("", TCPReset(), allowed)
 	if w.out() {
 		c.Add("", Count(nftnames.CounterStray), Drop())

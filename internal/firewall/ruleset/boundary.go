@@ -92,7 +92,7 @@ func (spec Spec) addConnectRules(bases ...*nft.Chain) (out []*nft.Chain) {
 		c.Add("", spec.internal(true), Accept())
 		c.Add("", s.loopback(), Accept())
 		addEach(w.exactRequests(), Accept(), c.Add)
-		addEach(w.wide(spec, w.dir, w.sentRequest("th")), Accept(), c.Add)
+		addEach(w.nonExact(spec, w.dir, w.sentRequest("th")), Accept(), c.Add)
 		w.logOnce(c.Add, w.fromClient("th"), policy.Deny, w.denyVerdict())
 		for _, base := range bases {
 			base.Add("", s.IsFamily(), TCPOpens(), GoTo(c.Name))

@@ -9,9 +9,9 @@ import (
 )
 
 // Denials have their own sets, of the same four kinds as permissions. A deny set exists only if it has elements. Exact
-// permissions need no lookup in the deny sets, because denied entries are omitted when the sets are generated. A wide
+// permissions need no lookup in the deny sets, because denied entries are omitted when the sets are generated. A non-exact
 // permission (a whole address, a CIDR block or an open side) applies only if the packet is in no deny set. A packet
-// whose ports cannot be read, such as a truncated first fragment, fails that test, so it matches no wide permission if
+// whose ports cannot be read, such as a truncated first fragment, fails that test, so it matches no non-exact permission if
 // any ports are denied.
 
 // denies is a bit mask of the kinds of denials that one side has in one family. The bits are in the order of the sets
@@ -134,22 +134,22 @@ func (s Family) notDeniedICMP(spec Spec, d policy.Direction, fromPeer bool) []nf
 	return out
 }
 
-// wide returns the rules, each as a list of clauses, that match the non-exact permissions of a direction: whole
+// nonExact returns the rules, each as a list of clauses, that match the non-exact permissions of a direction: whole
 // addresses, CIDR blocks, ranges, DNS names, or an open side.
-func (s Family) wide(spec Spec, d policy.Direction, at PairAt) [][]nft.Clause {
+func (s Family) nonExact(spec Spec, d policy.Direction, at PairAt) [][]nft.Clause {
 	notDenied := s.notDenied(spec, d, at)
 	if !Isolates(spec, d) {
 		return [][]nft.Clause{notDenied}
 	}
 	out := slices.Concat(s.anyPort(spec, d, at.peer, notDenied), s.ranges(spec, d, at, notDenied), s.inlineRules(spec, d, at))
 	if d == policy.Egress && AllowsNames(spec) {
-		out = append(s.wideNames(at, notDenied), out...)
+		out = append(s.nonExactNames(at, notDenied), out...)
 	}
 	return out
 }
 
-// wideICMP is like wide, for ICMP messages. Permissions for specific types are in typesICMP.
-func (s Family) wideICMP(spec Spec, d policy.Direction, fromPeer bool) [][]nft.Clause {
+// nonExactICMP is like nonExact, for ICMP messages. Permissions for specific types are in typesICMP.
+func (s Family) nonExactICMP(spec Spec, d policy.Direction, fromPeer bool) [][]nft.Clause {
 	notDenied := s.notDeniedICMP(spec, d, fromPeer)
 	if !Isolates(spec, d) {
 		return [][]nft.Clause{notDenied}
@@ -157,7 +157,7 @@ func (s Family) wideICMP(spec Spec, d policy.Direction, fromPeer bool) [][]nft.C
 	at := s.pairAt(fromPeer, false, "th")
 	out := slices.Concat(s.anyPort(spec, d, at.peer, notDenied), s.ranges(spec, d, at, notDenied), s.inlineICMPRules(spec, d, at, notDenied))
 	if d == policy.Egress && AllowsNames(spec) {
-		out = append(s.wideNamesICMP(spec, fromPeer), out...)
+		out = append(s.nonExactNamesICMP(spec, fromPeer), out...)
 	}
 	return out
 }

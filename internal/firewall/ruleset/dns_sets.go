@@ -9,7 +9,7 @@ import (
 )
 
 // Permissions by DNS name have sets of their own, of the same four kinds as permissions by address. They exist only if
-// the egress side has names, and are looked up like wide permissions. firewall.Namespace.Learn fills them as responses
+// the egress side has names, and are looked up like non-exact permissions. firewall.Namespace.Learn fills them as responses
 // arrive, with elements that expire.
 
 // NamesSuffix is part of the name of every set that holds addresses learned from DNS responses, as in egress4_names.
@@ -48,8 +48,8 @@ func (s Family) nameSets() []*nft.Set {
 	return sets
 }
 
-// wideNames returns the rules that [Family.wide] adds for permissions by DNS name.
-func (s Family) wideNames(at PairAt, notDenied []nft.Clause) [][]nft.Clause {
+// nonExactNames returns the rules that [Family.nonExact] adds for permissions by DNS name.
+func (s Family) nonExactNames(at PairAt, notDenied []nft.Clause) [][]nft.Clause {
 	n := s.nameSet()
 	return [][]nft.Clause{
 		append([]nft.Clause{s.pair(at).In(n)}, notDenied...),
@@ -58,8 +58,8 @@ func (s Family) wideNames(at PairAt, notDenied []nft.Clause) [][]nft.Clause {
 	}
 }
 
-// wideNamesICMP is like wideNames, for ICMP messages.
-func (s Family) wideNamesICMP(spec Spec, fromPeer bool) [][]nft.Clause {
+// nonExactNamesICMP is like nonExactNames, for ICMP messages.
+func (s Family) nonExactNamesICMP(spec Spec, fromPeer bool) [][]nft.Clause {
 	n := s.nameSet()
 	notDenied := s.notDeniedICMP(spec, policy.Egress, fromPeer)
 	return [][]nft.Clause{

@@ -110,7 +110,7 @@ func (g guard) policyChains() []*nft.Chain {
 			out = append(out, g.servedChain(s), g.rememberChain(s), g.pingedChain(s))
 			out = append(out, g.fallback(s, "pair"+s.Digit(), Accept()).chains()...)
 			out = append(out, g.fragmentChains(s)...)
-			if g.widePeersAreSingle(s) {
+			if g.nonExactPeersAreSingle(s) {
 				out = append(out, g.anyPortChain(s))
 			}
 		}

@@ -75,7 +75,7 @@ func (g guard) allowBackendResponses(t *nft.Table) {
 		var requests, responses nft.Chain
 		requests.Add("", udp(), out.fromServer("udp").NotIn("served"+s.Digit()), requestPorts.Refresh(pending, 0))
 		sender := s.receivedResponse("udp")
-		permissions := append(s.wide(g.spec, policy.Egress, sender), s.exact(g.spec, policy.Egress, sender)...)
+		permissions := append(s.nonExact(g.spec, policy.Egress, sender), s.exact(g.spec, policy.Egress, sender)...)
 		isResponse := []nft.Clause{udp(), responsePorts.renew(pending)}
 		for _, allowed := range permissions {
 			responses.Add("from a backend", slices.Concat(isResponse, allowed, []nft.Clause{Accept()})...)

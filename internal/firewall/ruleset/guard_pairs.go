@@ -38,7 +38,7 @@ func (g guard) likelyResponseRules(s Family, c *nft.Chain) {
 	}
 	tcpAndUDP := responses()[:2]
 	g.exactResponseRules(s, tcpAndUDP, Accept(), add)
-	if !g.widePeersAreSingle(s) { // the shortcut pays off only if many responses depend on a record
+	if !g.nonExactPeersAreSingle(s) { // the shortcut pays off only if many responses depend on a record
 		recordedResponseRules(s, tcpAndUDP, Accept(), add)
 	}
 }
@@ -81,7 +81,7 @@ func (g guard) pairRules(s Family, c *nft.Chain, end nft.Clause) {
 	g.exactResponseRules(s, responses(), end, c.Add)
 	recordedResponseRules(s, responses(), end, c.Add)
 	c.Add("", IsL4(s.ICMP()), GoTo(c.Name+"_icmp"))
-	addEach(s.wide(g.spec, policy.Egress, s.sentRequest("th")), end, c.Add)
+	addEach(s.nonExact(g.spec, policy.Egress, s.sentRequest("th")), end, c.Add)
 	for _, r := range responses() {
 		c.Add("", r.match, portKey(SrcPort(r.proto)).In(s.ServedPorts()), g.fallback(s, c.Name, end).verdict())
 	}
@@ -104,5 +104,5 @@ func (g guard) messageRules(s Family, c *nft.Chain, end nft.Clause) {
 	c.Add("", s.ICMPType(reply, reply), echo.In("served"+s.Digit()), end)
 	c.Add("", s.ICMPType(reply, reply), portKey(s.EchoID()).In(s.ServedPorts()), end)
 	addEach(s.typesICMP(g.spec, policy.Egress, false), end, c.Add)
-	addEach(s.wideICMP(g.spec, policy.Egress, false), end, c.Add)
+	addEach(s.nonExactICMP(g.spec, policy.Egress, false), end, c.Add)
 }

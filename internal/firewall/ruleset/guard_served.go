@@ -38,12 +38,12 @@ func (g guard) replyAllowedChain() *nft.Chain {
 // permission, which need no record. The chain's Remembering variant records those clients too. It is installed while an
 // update replaces exact permissions with a CIDR block, after which their responses depend on a record.
 //
-// If the only wide permissions are single addresses allowed on every port, such as the node's, the chain first checks
+// If the only non-exact permissions are single addresses allowed on every port, such as the node's, the chain first checks
 // whether the sender is one of them, because no other sender needs a record. That one lookup rules out most frames.
 // With CIDR blocks, such a check would cost more than the exact-key lookups that it saves.
 func (g guard) servedChain(s Family) *nft.Chain {
 	c := g.servedRules(s, Accept())
-	if g.widePeersAreSingle(s) {
+	if g.nonExactPeersAreSingle(s) {
 		c = &nft.Chain{Name: c.Name, Records: true}
 		addEach(s.anyPort(g.spec, policy.Ingress, s.SrcAddr(), nil), GoTo("asked"+s.Digit()), c.Add)
 		c.Rules = append(c.Rules, g.recordPing(s))
@@ -52,9 +52,9 @@ func (g guard) servedChain(s Family) *nft.Chain {
 	return c
 }
 
-// widePeersAreSingle reports whether the only wide ingress permissions are single addresses on every port: ingress is
+// nonExactPeersAreSingle reports whether the only non-exact ingress permissions are single addresses on every port: ingress is
 // isolated and has no CIDR blocks or ranges. It returns false if the guard must expect resets.
-func (g guard) widePeersAreSingle(s Family) bool {
+func (g guard) nonExactPeersAreSingle(s Family) bool {
 	return Isolates(g.spec, policy.Ingress) && !g.expectsResets() && !s.hasBlocks(g.spec.Sides.Ingress.Entries)
 }
 
@@ -73,7 +73,7 @@ const MaxInlinePeers = 3
 // in a rule, or if the requests of other peers must be recorded too.
 func (g guard) anyPortPeers(s Family) (peers []netip.Addr, canInline bool) {
 	list := g.spec.Sides.Ingress.Entries
-	if !g.filters() || !g.widePeersAreSingle(s) || list.Has(s.V6, policy.FormPeer) > MaxInlinePeers {
+	if !g.filters() || !g.nonExactPeersAreSingle(s) || list.Has(s.V6, policy.FormPeer) > MaxInlinePeers {
 		return nil, false
 	}
 	for e := range list.Of(s.V6, policy.FormPeer) {
@@ -123,7 +123,7 @@ func (g guard) pingedChain(s Family) *nft.Chain {
 	return c
 }
 
-// servedRules returns a chain that sends requests with a wide permission to rememberChain. exact is the verdict for
+// servedRules returns a chain that sends requests with a non-exact permission to rememberChain. exact is the verdict for
 // requests with an exact permission.
 func (g guard) servedRules(s Family, exact nft.Clause) *nft.Chain {
 	c := &nft.Chain{Name: "served" + s.Digit(), Records: true}
@@ -139,7 +139,7 @@ func (g guard) servedRules(s Family, exact nft.Clause) *nft.Chain {
 		r := append([]nft.Clause{dgram}, s.notDenied(g.spec, policy.Egress, s.receivedResponse("udp"))...)
 		c.Add("response from a server", append(r, Accept())...)
 	}
-	addEach(s.wide(g.spec, policy.Ingress, s.receivedRequest("th")), GoTo("remember"+s.Digit()), c.Add)
+	addEach(s.nonExact(g.spec, policy.Ingress, s.receivedRequest("th")), GoTo("remember"+s.Digit()), c.Add)
 	g.refusedRule(s, c.Add)
 	return c
 }

@@ -55,7 +55,7 @@ func (g guard) quotedChain(s Family) *nft.Chain {
 			at.Port = quoted.sport
 		}
 		addEach(s.exact(g.spec, d, at), Accept(), c.Add)
-		addEach(s.wide(g.spec, d, at), Accept(), c.Add)
+		addEach(s.nonExact(g.spec, d, at), Accept(), c.Add)
 	}
 	return c
 }

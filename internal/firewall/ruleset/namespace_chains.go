@@ -146,7 +146,7 @@ func (w chainBuilder) policyChain() *nft.Chain {
 	if !w.out() && w.spec.recordsTCP() {
 		wide = w.name("_wide")
 	}
-	addEach(w.wide(w.spec, w.dir, w.requestAt()), GoTo(wide), c.Add)
+	addEach(w.nonExact(w.spec, w.dir, w.requestAt()), GoTo(wide), c.Add)
 	w.udpFallbackRules(c.Add)
 	w.denyRules(c.Add)
 	return c
@@ -223,7 +223,7 @@ func (w chainBuilder) icmpChain() *nft.Chain {
 	}
 	ping := GoTo(w.name("_ping"))
 	addEach(w.typesICMP(w.spec, w.dir, !w.out()), ping, c.Add)
-	addEach(w.wideICMP(w.spec, w.dir, !w.out()), ping, c.Add)
+	addEach(w.nonExactICMP(w.spec, w.dir, !w.out()), ping, c.Add)
 	switch {
 	case w.discards():
 		w.discardRules(c.Add, w.messageKey())
@@ -264,11 +264,11 @@ func (w chainBuilder) pairChain() *nft.Chain {
 	addEach(w.exactResponses("th"), Accept(), c.Add)
 	if w.out() {
 		c.Add("", w.fromServer("th").In("served"+w.Digit()), Accept())
-		addEach(w.wide(w.spec, w.dir, w.sentRequest("th")), Accept(), c.Add)
+		addEach(w.nonExact(w.spec, w.dir, w.sentRequest("th")), Accept(), c.Add)
 		c.Add("", portKey(SrcPort("th")).In(w.ServedPorts()), w.fallback().verdict())
 	} else {
-		addEach(w.wide(w.spec, w.dir, w.receivedRequest("th")), GoTo(w.name("_wide")), c.Add)
-		addEach(w.wide(w.spec, policy.Egress, w.receivedResponse("th")), Accept(), c.Add)
+		addEach(w.nonExact(w.spec, w.dir, w.receivedRequest("th")), GoTo(w.name("_wide")), c.Add)
+		addEach(w.nonExact(w.spec, policy.Egress, w.receivedResponse("th")), Accept(), c.Add)
 	}
 	c.Add("", Count(nftnames.CounterStray), Drop())
 	return c

@@ -91,7 +91,7 @@ func (s *SidePermissions) allowsExplicitly(r Access) bool { return !s.open && s.
 
 // AllowsWidely reports whether the side allows the access without an exact permission.
 func (s *SidePermissions) AllowsWidely(r Access) bool {
-	return (s.open || s.wide(r)) && !s.denied.covers(r)
+	return (s.open || s.coversNonExact(r)) && !s.denied.covers(r)
 }
 
 // Admits reports whether the side is open or has a permission for the peer that is not exact.
@@ -103,8 +103,8 @@ func (n *entryIndex) covers(r Access) bool {
 	return n.any(r.Peer, func(e policy.Entry) bool { return e.Covers(r.Proto, r.Port) })
 }
 
-// wide is like covers, but ignores exact entries.
-func (n *entryIndex) wide(r Access) bool {
+// coversNonExact is like covers, but ignores exact entries.
+func (n *entryIndex) coversNonExact(r Access) bool {
 	return n.any(r.Peer, func(e policy.Entry) bool { return e.Form() != policy.FormPort && e.Covers(r.Proto, r.Port) })
 }
 

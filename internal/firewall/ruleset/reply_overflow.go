@@ -73,7 +73,7 @@ func (s Family) requestAllowed(spec Spec, d policy.Direction) [][]nft.Clause {
 		return nil
 	}
 	at := s.pairAt(d == policy.Egress, true, "th")
-	return append(s.wide(spec, d, at), s.exact(spec, d, at)...)
+	return append(s.nonExact(spec, d, at), s.exact(spec, d, at)...)
 }
 
 // fallbackCheck applies policy to a response that matched a fallback record.
