@@ -31,7 +31,7 @@ type keeper struct {
 	stored reasons.Table // of active
 	out    *side
 
-	granted []reasons.Permission // by the lasting Allow rules of out
+	granted []reasons.Permission // by the permanent Allow rules of out
 	written map[string]bool      // the keys of granted
 }
 

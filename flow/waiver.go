@@ -1,6 +1,6 @@
 package flow
 
-// Waiver is the reason why a connection passed although no lasting rule allows it. Such a connection is a request, not
+// Waiver is the reason why a connection passed although no permanent rule allows it. Such a connection is a request, not
 // evidence: only a decision turns it into a rule.
 type Waiver string
 
@@ -36,10 +36,10 @@ func (w Waiver) Reason() string {
 	return "policy denies it, and it passed"
 }
 
-// isRequest reports whether no lasting rule allowed the connection of a record, whether or not it passed.
+// isRequest reports whether no permanent rule allowed the connection of a record, whether or not it passed.
 func (r *Record) isRequest() bool { return r.Waiver != "" || r.Stopped() }
 
-// Requested reports whether the edge has a connection that no lasting rule allowed, whether or not it passed.
+// Requested reports whether the edge has a connection that no permanent rule allowed, whether or not it passed.
 func (e *Edge) Requested() bool {
 	return e.Denied()+e.WouldDeny()+e.AtClient.Waived+e.AtServer.Waived > 0
 }
@@ -50,7 +50,7 @@ func (e *Edge) waived() bool { return e.AtClient.onlyWaived() || e.AtServer.only
 func (t Tally) onlyWaived() bool { return t.Waived > 0 && t.Waived >= t.Allowed }
 
 // isRequest reports whether the edge is allowed only if a user accepts it. That is the case if it already has a decision,
-// or if no lasting rule allowed any of its connections.
+// or if no permanent rule allowed any of its connections.
 func (e *Edge) isRequest() bool {
 	if !e.Decision.At.IsZero() {
 		return true
