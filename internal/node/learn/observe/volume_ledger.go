@@ -40,7 +40,9 @@ func (v *volumes) exchangeLocked(service string, past *alert.Volumes) {
 	retained := v.retained.Get(service)
 	var updates week
 	for i, d := range past.Days {
-		if d.Most >= minRetainedVolume && (d.Day > retained[i].Day || (d.Day == retained[i].Day && d.Most > retained[i].Most+retained[i].Most/10)) {
+		isLaterDay := d.Day > retained[i].Day
+		hasGrown := d.Day == retained[i].Day && d.Most > retained[i].Most+retained[i].Most/10
+		if d.Most >= minRetainedVolume && (isLaterDay || hasGrown) {
 			updates[i] = d
 		}
 	}
