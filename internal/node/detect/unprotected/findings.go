@@ -101,7 +101,8 @@ func (w *Watcher) findings(ctx context.Context, s *state.State, running members)
 		}
 		if f.kind == kindLost {
 			declared, deleted := w.declared(ctx, read, f, s.Policies.Set)
-			if declared &= f.lost; declared != 0 {
+			declared &= f.lost
+			if declared != 0 {
 				w.accept(sub, r.Parts&^declared, deleted...)
 				f.lost &^= declared
 			}
@@ -109,11 +110,13 @@ func (w *Watcher) findings(ctx context.Context, s *state.State, running members)
 			// The time before the remaining causes does not count, because their command may not be recorded yet.
 			l := w.lapseOf(sub)
 			f.began, f.causes = l.causesOf(f.lost)
-			if l.since = ordered.Later(l.since, f.began); f.lost != 0 && !w.hasLasted(f) {
+			l.since = ordered.Later(l.since, f.began)
+			if f.lost != 0 && !w.hasLasted(f) {
 				waiting = true
 				continue
 			}
-			if r = w.records[sub]; f.lost&^f.now.written&^r.Missing != 0 {
+			r = w.records[sub]
+			if f.lost&^f.now.written&^r.Missing != 0 {
 				r.Missing |= f.lost &^ f.now.written
 				w.put(sub, r)
 			}

@@ -77,23 +77,25 @@ func (w *Watcher) declaredByPlugin(ctx context.Context, read journals, f finding
 	}
 	for _, e := range entries {
 		for _, m := range e.Modes {
-			if m.Mode = finalOf(policyhistory.NameOfMode(m), m.Mode); w.lowers(m, r, x) {
+			m.Mode = finalOf(policyhistory.NameOfMode(m), m.Mode)
+			if w.lowers(m, r, x) {
 				taken |= r.Parts &^ r.Missing
 			}
 		}
 		for _, edit := range slices.Backward(e.Writes()) {
 			// The final value also has the edits that other tools have made between two commands.
-			lasting := edit
-			if lasting.After = finalOf(edit.PolicyName, edit.After); edit.Namespace != x.Namespace && edit.Namespace != "" {
+			overall := edit
+			overall.After = finalOf(edit.PolicyName, edit.After)
+			if edit.Namespace != x.Namespace && edit.Namespace != "" {
 				continue
 			}
-			if lasting.After == "" {
+			if overall.After == "" {
 				deleted = append(deleted, policy.Key(edit.PolicyName).String())
 			}
 
 			// What an edit took depends on the labels of its time. Only its cause has them, so without one
 			// it must take the same with the recorded labels and with the current ones.
-			takenFrom := func(pod *identity.Workload) parts { return takenBy(edit, r, pod) & takenBy(lasting, r, pod) }
+			takenFrom := func(pod *identity.Workload) parts { return takenBy(edit, r, pod) & takenBy(overall, r, pod) }
 			for _, pod := range f.workloads {
 				taken |= takenFrom(pod) & takenFrom(r.labeled(pod)) &^ byLabels
 			}
