@@ -190,6 +190,7 @@ func (n *Node) Restore() error {
 	}
 	if after := n.Desired.Snapshot(); after.Policies != before.Policies {
 		n.History.AddChange(api.RecordedChange{Number: after.Generation, Cause: desired.CauseFiles, Late: true}, before, after)
+		n.Unprotected.FilesLoaded(before, after)
 	}
 	if err := n.Inventory.Restore(); err != nil {
 		return fmt.Errorf("inventoryDir: %w", err)

@@ -92,10 +92,22 @@ func (r record) updatedControllers(s *state.State, sub subject, workloads []*ide
 	for name, c := range r.Controllers {
 		all[name] = controllerRecord{c.Parts, cmp.Or(c.Ended, now.UTC())}
 	}
-	for name, active := range entriesOf(s, sub, workloads) {
-		all[name] = controllerRecord{Parts: active}
-	}
 	maps.DeleteFunc(all, func(_ string, c controllerRecord) bool { return c.isExpired(now) })
+	for name, active := range entriesOf(s, sub, workloads) {
+		// Two roles may still differ while the weakest of three is absent.
+		old, isKnown := all[name]
+		if isKnown && strings.HasSuffix(name, mixedRoles) && active&^old.Parts != 0 {
+			continue
+		}
+		all[name] = controllerRecord{Parts: active}
+
+		// Each role may have its own template for as long as a rollout takes.
+		controller, isOfTemplates := strings.CutSuffix(name, mixedTemplates)
+		roles, hadRoles := all[controller+mixedRoles]
+		if isOfTemplates && hadRoles && roles.Parts == active {
+			all[controller+mixedRoles] = all[name]
+		}
+	}
 
 	distinct, isMixed := map[parts]bool{}, false
 	for name, c := range all {
@@ -119,10 +131,14 @@ func (w *Watcher) readmitControllers(ctx context.Context, s *state.State, runnin
 			continue
 		}
 
+		var present parts // in any pod
+		for _, x := range workloads {
+			present |= protectionOf(s, sub, []*identity.Workload{x}).active()
+		}
 		var neverHad, lost parts
 		for _, x := range workloads {
 			if lacking := r.Parts &^ protectionOf(s, sub, []*identity.Workload{x}).active(); lacking != 0 {
-				had := w.partsOfKind(ctx, s, r, x)
+				had := w.partsOfKind(ctx, s, r, x, present)
 				neverHad, lost = neverHad|lacking&^had, lost|lacking&had
 			}
 		}
@@ -138,22 +154,35 @@ func (w *Watcher) readmitControllers(ctx context.Context, s *state.State, runnin
 	}
 }
 
-// partsOfKind returns the parts of a record that all recent pods had which a pod may replace.
-func (w *Watcher) partsOfKind(ctx context.Context, s *state.State, r record, x *identity.Workload) parts {
-	partsOf := func(name string) parts {
-		if c, isKnown := r.Controllers[name]; isKnown && !c.isExpired(w.env.Now()) {
-			return r.Parts & c.Parts
-		}
-		return r.Parts
+// partsOfKind returns the parts of a record that every recent pod had which x may replace. Some running pod has present.
+func (w *Watcher) partsOfKind(ctx context.Context, s *state.State, r record, x *identity.Workload, present parts) parts {
+	name, now := controllerName(x), w.env.Now()
+	had := r.Parts
+	if c, isKnown := r.Controllers[name]; isKnown && !c.isExpired(now) {
+		had &= c.Parts
 	}
-	name := controllerName(x)
-	had := partsOf(name) & partsOf(name+mixedRoles)
+	if r.Alert.Kind == kindLost { // a reported loss stays one
+		return had
+	}
 
-	// A controller that rolls out each template brings weaker pods back only with another edit, such as a rollback.
-	if older := partsOf(name + mixedTemplates); had&^older != 0 && w.keepsTemplates(ctx, s, x) {
-		had &= older
+	for _, suffix := range []string{mixedRoles, mixedTemplates} {
+		weaker, isKnown := r.Controllers[name+suffix]
+		if !isKnown || weaker.isExpired(now) {
+			continue
+		}
+
+		// A pod that ran all along can take the weaker role only while another one has the stricter role.
+		excused := had &^ weaker.Parts
+		if x.Since.Before(weaker.Ended) {
+			excused &= present
+		}
+
+		// A controller that rolls out each template brings weaker pods back only with another edit, such as a rollback.
+		if excused != 0 && (suffix == mixedRoles || w.keepsTemplates(ctx, s, x)) {
+			had &^= excused
+		}
 	}
-	return had | partsOf(name)&r.Missing // a reported loss stays one
+	return had
 }
 
 // forgetMixed drops the further entries of controllers whose pods no longer differ after an edit, because no weaker pod is absent.

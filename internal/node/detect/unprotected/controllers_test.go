@@ -1,7 +1,9 @@
 package unprotected_test
 
 import (
+	"fmt"
 	"net/netip"
+	"slices"
 	"testing"
 	"time"
 
@@ -177,6 +179,65 @@ func TestMixedPodsExcuseNoOtherLoss(t *testing.T) {
 			r.stop()
 			r.start()
 			r.expect("shop/web lost the isolation of ingress")
+		})
+	}
+}
+
+func TestRolesOfStatefulSet(t *testing.T) {
+	const lost = "shop/web lost"
+	start := func(r *rig, role, template string) {
+		r.runWeb(role, "stable", identity.ByOwner, labeled("role", role), func(w *identity.Workload) {
+			delete(w.Labels, "pod-template-hash")
+			w.Name = fmt.Sprint("web-", slices.Index([]string{"primary", "replica", "arbiter"}, role))
+			w.Labels["statefulset.kubernetes.io/pod-name"], w.Labels["controller-revision-hash"] = w.Name, template
+		})
+	}
+	replace := func(r *rig, role, template string) {
+		r.end(role)
+		r.pass(10 * time.Second)
+		start(r, role, template)
+		r.expect()
+	}
+	for name, tt := range map[string]struct {
+		happen func(*rig)
+		want   []string
+	}{
+		"the weakest of three is replaced": {happen: func(r *rig) { replace(r, "arbiter", "a") }},
+		"a rollout stalls": {happen: func(r *rig) {
+			r.end("replica")
+			replace(r, "arbiter", "b")
+			r.pass(10 * time.Minute)
+			replace(r, "arbiter", "c")
+		}},
+		"the mode is lost, and the daemon restarts": {want: []string{lost}, happen: func(r *rig) {
+			r.end("replica arbiter")
+			r.pass(10 * time.Second)
+			r.label("shop", map[string]string{"": "alert"})
+			r.expect(lost)
+			r.stop()
+			r.start()
+		}},
+		"a policy is deleted during a restart": {want: []string{lost}, happen: func(r *rig) {
+			r.end("replica arbiter")
+			r.pass(10 * time.Second)
+			r.stop()
+			r.object("shop/in", "")
+			r.start()
+		}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newRig(t, inKubernetes)
+			r.controllers = []state.Controller{{Kind: "statefulset", Name: "web", Rolls: true}}
+			for _, role := range []string{"primary", "replica", "arbiter"} {
+				start(r, role, "a")
+			}
+			r.object("shop/in", "podSelector: {matchExpressions: [{key: role, operator: In, values: [primary, replica]}]}, policyTypes: [Ingress]")
+			r.object("shop/out", "podSelector: {matchLabels: {role: primary}}, policyTypes: [Egress]")
+			r.label("shop", enforce)
+			r.expect()
+
+			tt.happen(r)
+			r.expect(tt.want...)
 		})
 	}
 }

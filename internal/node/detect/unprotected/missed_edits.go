@@ -10,7 +10,6 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/directory"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/ledger"
-	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -18,7 +17,7 @@ import (
 // namespace, it has missed an edit, and cannot tell whether the current ones allow less than those that were enforced.
 
 // lastSeen identifies the policies of a namespace for which the records were last updated. The policies for the whole cluster
-// have the namespace "", which is stored even if there are none.
+// have the namespace "".
 type lastSeen struct {
 	Version uint64    `json:"version,omitempty"` // as in record
 	Written time.Time `json:"written"`
@@ -89,7 +88,7 @@ func (t *editTracker) hasAllEdits(namespace string) bool {
 }
 
 // store passes a set of policies to the next daemon. The records must be up to date for it.
-func (t *editTracker) store(set *policy.Set, now time.Time) {
+func (t *editTracker) store(set *policy.Set, records map[subject]record, now time.Time) {
 	renews := !now.Before(t.renewAt)
 	if !t.isCaughtUp || set == t.stored && !renews {
 		return
@@ -103,7 +102,14 @@ func (t *editTracker) store(set *policy.Set, now time.Time) {
 		add = t.table.AddLocal
 	}
 	digests := state.DigestsByNamespace(set)
-	for _, namespace := range ordered.Union(slices.Collect(maps.Keys(digests)), slices.Collect(maps.Keys(t.digests))) {
+
+	// A namespace without policies is stored too, so that it contradicts a new node that has missed the first one.
+	namespaces := maps.Clone(digests)
+	maps.Copy(namespaces, t.digests)
+	for sub := range records {
+		namespaces[sub.Namespace] = 0
+	}
+	for namespace := range namespaces {
 		key := t.owner + "|" + namespace
 		switch old := t.table.Get(key); {
 		case old.Written.IsZero():

@@ -125,9 +125,12 @@ func scopeOf(s *state.State, sub subject) string {
 func (w *Watcher) follow(c change) {
 	// The emergency switch only suspends protection, so whatever is lost meanwhile is reported once it is lifted.
 	c.before, c.after = withoutSwitch(c.before), withoutSwitch(c.after)
+	if c.isLate {
+		view := w.env.Index.View()
+		c.before, c.after = c.before.At(view), c.after.At(view)
+	}
 	running := w.running(c.after, c.namespaces)
 
-	current := newComparison(c.after.View, c.after.Policies.Set)
 	w.edits.continueFrom(c.before.Policies.Set, w.records)
 	c.followed = maps.Clone(w.edits.continued)
 	w.rememberChange(c)
@@ -174,13 +177,6 @@ func (w *Watcher) follow(c change) {
 		}
 		if len(w.lapseOf(sub).enforced) == 0 || before.active()&^after.active() != 0 {
 			w.noteEnforced(sub, workloads, c.before.Policies.Set, c.at)
-		}
-
-		// No check looks at a job until it runs again, and another daemon may watch by then.
-		if len(running[sub]) > 0 {
-			w.awaitsCheck = true
-		} else if after.written != 0 {
-			w.noteUntried(finding{subject: sub, workloads: workloads, now: after, lost: lost}, current)
 		}
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
@@ -56,10 +57,16 @@ func (w *Watcher) noteEnforced(sub subject, workloads []*identity.Workload, last
 
 	if len(l.enforced) == 0 {
 		e.lost, l.wasUntried = 0, r.Untried
-	} else if e.set == l.enforced[len(l.enforced)-1].set {
-		return
+		l.addEnforced(e)
+		e = enforcement{set: last, until: now} // the recent changes may also have allowed calls
 	}
-	l.enforced, l.compared = append(l.enforced[:min(len(l.enforced), maxCauses-1)], e), nil
+	l.addEnforced(e)
+}
+
+func (l *lapse) addEnforced(e enforcement) {
+	if !slices.ContainsFunc(l.enforced, func(known enforcement) bool { return known.set == e.set }) {
+		l.enforced, l.compared = append(l.enforced[:min(len(l.enforced), maxCauses-1)], e), nil
+	}
 }
 
 // commandedVersions returns the versions that some commands have given to the policies that may apply in a namespace. The edit
@@ -119,6 +126,25 @@ func (w *Watcher) readCommands(ctx context.Context, read journals, sub subject, 
 		}
 		if !maps.Equal(e.commanded, current.commanded[key]) {
 			l.enforced[i].commanded, l.compared = current.commanded[key], nil
+		}
+	}
+}
+
+// compareLosses updates the records for the policies of a state without waiting for a check. Another daemon may make the next
+// one, and none looks at a job until it runs again.
+func (w *Watcher) compareLosses(s *state.State) {
+	s = withoutSwitch(s)
+	current := newComparison(s.View, s.Policies.Set)
+	running := sync.OnceValue(func() members { return w.running(s, nil) })
+	for sub, l := range w.lapses {
+		if len(l.enforced) == 0 {
+			continue
+		}
+		f := finding{subject: sub, workloads: running().workloadsOf(s, sub)}
+		f.now = protectionOf(s, sub, f.workloads)
+		f.lost = w.records[sub].Parts &^ f.now.active()
+		if f.lost != 0 && f.now.written != 0 {
+			w.noteUntried(f, current)
 		}
 	}
 }

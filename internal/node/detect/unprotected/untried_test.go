@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 )
 
@@ -185,6 +186,21 @@ func TestAdviceEnforcesNoUntriedRules(t *testing.T) {
 			r.expect("bulkhead undo 3;")
 			r.label("shop", nil)
 		}, "restore it: bulkhead undo 4 && bulkhead undo 3;"},
+		"a permission that shortly preceded the loss is deleted": {func(r *rig) {
+			r.command("shop/more", allowWeb)
+			r.label("shop", alert)
+			r.expect(setMode)
+			r.object("shop/more", "")
+		}, tryFirst},
+		"the daemon stops under the emergency switch": {func(r *rig) {
+			r.label("shop", alert)
+			r.expect(setMode)
+			r.apply(api.ApplyRequest{Mode: "learn", Services: []string{"*"}})
+			r.object("shop/more", allowWeb)
+			r.stop()
+			r.start()
+			r.apply(api.ApplyRequest{Do: api.DoLift})
+		}, setMode},
 		"an unseen isolation was then enforced": {func(r *rig) {
 			r.stop()
 			r.object("shop/out", closeOut)

@@ -69,8 +69,7 @@ type Watcher struct {
 	lastCause time.Time // of any lapse
 	recent    []change  // within sameCause; oldest first
 
-	edits       editTracker
-	awaitsCheck bool // a loss has not been compared with the last policies
+	edits editTracker
 
 	warnings int // the number of those in status
 }
@@ -101,6 +100,7 @@ type change struct {
 	before, after *state.State
 	namespaces    []string        // that it concerns; nil for all
 	declared      bool            // by a command
+	isLate        bool            // it was found at the start, when the states had no workloads
 	followed      map[string]bool // the namespaces in which this daemon had missed no edit by then; nil for all
 	cause
 }
@@ -138,13 +138,20 @@ func (w *Watcher) PlanApplied(p *desired.Plan) {
 	switch p.Cause {
 	case store.SourceKubernetes: // see Mirrored
 	case desired.CauseFiles:
-		w.enqueue(changeOf(p), cause{who: "a change in " + w.env.Config.PolicyDir})
+		w.enqueue(changeOf(p), w.causeInFiles())
 	default:
 		c := changeOf(p)
 		c.declared = true
 		w.enqueue(c, cause{})
 	}
 }
+
+// FilesLoaded follows the edits in policyDir that were made while no daemon ran.
+func (w *Watcher) FilesLoaded(before, after *state.State) {
+	w.enqueue(change{before: before, after: after, isLate: true}, w.causeInFiles())
+}
+
+func (w *Watcher) causeInFiles() cause { return cause{who: "a change in " + w.env.Config.PolicyDir} }
 
 // Mirrored follows a change in the Kubernetes API.
 func (w *Watcher) Mirrored(p *desired.Plan, recorded api.RecordedChange) {
@@ -228,8 +235,7 @@ func (w *Watcher) Check(ctx context.Context) {
 	listed := w.hooks.Alerts(alert.Unprotected)
 	w.acceptAcknowledged(s, running, listed)
 	found, waiting := w.findings(ctx, s, running)
-	w.awaitsCheck = false
-	w.edits.store(s.Policies.Set, w.env.Now())
+	w.edits.store(s.Policies.Set, w.records, w.env.Now())
 	isOpen := w.report(ctx, s, found, listed)
 	w.settled = nil
 	if !waiting && !isOpen {
@@ -260,9 +266,9 @@ func (w *Watcher) followQueue() (s *state.State, watches bool) {
 
 	// The snapshot may precede the queue, whose commands it would then seem to revert.
 	if len(queue) > 0 {
-		if !w.awaitsCheck {
-			w.edits.store(queue[len(queue)-1].after.Policies.Set, w.env.Now())
-		}
+		last := queue[len(queue)-1].after.At(s.View)
+		w.compareLosses(last)
+		w.edits.store(last.Policies.Set, w.records, w.env.Now())
 		return w.followQueue()
 	}
 	return s, true

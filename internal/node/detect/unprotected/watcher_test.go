@@ -220,7 +220,9 @@ func (r *rig) write(text string) {
 	if text != "" {
 		r.check(os.WriteFile(filepath.Join(r.cfg.PolicyDir, "shop.yaml"), []byte(text), 0o600))
 	}
+	before := r.Desired.Snapshot()
 	r.check(r.Desired.LoadPolicyDir())
+	r.watcher.FilesLoaded(before, r.Desired.Snapshot())
 }
 
 // mirror makes an edit of flux in the Kubernetes API. Edits at the same time are one change; these are numbered from 1.
@@ -650,9 +652,7 @@ func TestNextNodeTakesOver(t *testing.T) {
 	first := r.ledger
 	r.cfg.Node, r.others = "c", []string{"b"}
 	r.start()
-	for updates, _ := first.TakeUpdates(); updates != nil; updates, _ = first.TakeUpdates() {
-		r.ledger.Receive(updates)
-	}
+	r.receiveLedger(first)
 
 	r.label("shop", nil)
 	r.expect() // b would report it
