@@ -227,7 +227,9 @@ func (w *Watcher) observe(s *state.State, running members, now time.Time) {
 	}
 
 	for _, sub := range fresh {
-		w.put(sub, record{Since: now, Stray: allEnforced[scopeOf(s, sub)] && !w.isOpenElsewhere(s, sub)})
+		r := record{Since: now, Stray: allEnforced[scopeOf(s, sub)] && !w.isOpenElsewhere(s, sub)}
+		r.Controllers = r.updatedControllers(s, sub, running[sub], now)
+		w.put(sub, r)
 	}
 	for _, o := range s.Ordered.List() {
 		if sub := (subject{identity.Service{Namespace: o.Namespace, Name: o.Name}, o.Kind}); o.InNamespace { // only commands end the others
