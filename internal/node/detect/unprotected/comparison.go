@@ -45,8 +45,8 @@ func newComparison(view *identity.View, set *policy.Set) *comparison {
 }
 
 // narrows reports whether the set takes a permission from the workloads of a finding, in a part that is not enforced now.
-func (c *comparison) narrows(l *lapse, f finding) bool {
-	return len(f.workloads) > 0 && slices.ContainsFunc(l.enforced, func(e enforcement) bool { return c.allowsLess(e, f) })
+func (c *comparison) narrows(earlier []enforcement, f finding) bool {
+	return len(f.workloads) > 0 && slices.ContainsFunc(earlier, func(e enforcement) bool { return c.allowsLess(e, f) })
 }
 
 func (c *comparison) allowsLess(e enforcement, f finding) bool {

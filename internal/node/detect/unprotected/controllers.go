@@ -143,8 +143,8 @@ func (w *Watcher) readmitControllers(ctx context.Context, s *state.State, runnin
 			}
 		}
 		if l := w.lapses[sub]; l != nil {
-			for _, c := range l.causes { // a running pod had what an edit has taken
-				lost |= c.taken
+			for _, c := range l.causes { // what an edit has taken from all pods is lost
+				lost |= c.taken &^ present
 			}
 		}
 		if excused := neverHad &^ lost; excused != 0 {
@@ -161,9 +161,6 @@ func (w *Watcher) partsOfKind(ctx context.Context, s *state.State, r record, x *
 	if c, isKnown := r.Controllers[name]; isKnown && !c.isExpired(now) {
 		had &= c.Parts
 	}
-	if r.Alert.Kind == kindLost { // a reported loss stays one
-		return had
-	}
 
 	for _, suffix := range []string{mixedRoles, mixedTemplates} {
 		weaker, isKnown := r.Controllers[name+suffix]
@@ -171,9 +168,10 @@ func (w *Watcher) partsOfKind(ctx context.Context, s *state.State, r record, x *
 			continue
 		}
 
-		// A pod that ran all along can take the weaker role only while another one has the stricter role.
-		excused := had &^ weaker.Parts
-		if x.Since.Before(weaker.Ended) {
+		// A pod that ran all along can take the weaker role only while another one has the stricter role. A reported loss
+		// stays one.
+		excused := had &^ weaker.Parts &^ r.Missing
+		if x.Since.Before(weaker.Ended) || r.Alert.Kind == kindLost {
 			excused &= present
 		}
 
@@ -185,7 +183,8 @@ func (w *Watcher) partsOfKind(ctx context.Context, s *state.State, r record, x *
 	return had
 }
 
-// forgetMixed drops the further entries of controllers whose pods no longer differ after an edit, because no weaker pod is absent.
+// forgetMixed drops the further entries of the controllers to whose pods an edit has given a new part, because an absent pod
+// would have gained it too.
 func (w *Watcher) forgetMixed(c change, running members) {
 	for sub, workloads := range running {
 		r := w.records[sub]
@@ -194,15 +193,28 @@ func (w *Watcher) forgetMixed(c change, running members) {
 		}
 		before, after := entriesOf(c.before, sub, workloads), entriesOf(c.after, sub, workloads)
 		r.Controllers = maps.Clone(r.Controllers)
-		maps.DeleteFunc(r.Controllers, func(name string, _ controllerRecord) bool {
-			_, was := before[name]
-			_, is := after[name]
-			return was && !is
-		})
+		for name, active := range after {
+			if gained := active &^ before[name] &^ r.Parts; gained != 0 {
+				delete(r.Controllers, name+mixedRoles)
+				delete(r.Controllers, name+mixedTemplates)
+			}
+		}
 		if len(r.Controllers) < len(w.records[sub].Controllers) {
 			w.put(sub, r)
 		}
 	}
+}
+
+// awaitsExpiry reports whether a record has an entry for roles that a later check may have to replace.
+func (w *Watcher) awaitsExpiry() bool {
+	for _, r := range w.records {
+		for name, c := range r.Controllers {
+			if strings.HasSuffix(name, mixedRoles) && !c.Ended.IsZero() && !c.isExpired(w.checked) {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // keepsTemplates reports whether the controller of a pod creates pods from several templates.

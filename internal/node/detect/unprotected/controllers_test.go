@@ -209,6 +209,24 @@ func TestRolesOfStatefulSet(t *testing.T) {
 			r.pass(10 * time.Minute)
 			replace(r, "arbiter", "c")
 		}},
+		"the weakest has left long ago": {happen: func(r *rig) {
+			r.end("arbiter")
+			r.pass(10 * time.Minute)
+			replace(r, "replica", "a")
+		}},
+		"a rollout loses what an edit has given to all": {want: []string{lost}, happen: func(r *rig) {
+			r.object("shop/all", "podSelector: {matchLabels: {controller-revision-hash: a}}, policyTypes: [Ingress]")
+			r.expect()
+			start(r, "arbiter", "b")
+		}},
+		"the weakest returns during another loss": {happen: func(r *rig) {
+			r.end("arbiter")
+			r.pass(10 * time.Second)
+			r.label("shop", map[string]string{"": "alert"})
+			r.expect(lost)
+			start(r, "arbiter", "a")
+			r.label("shop", enforce)
+		}},
 		"the mode is lost, and the daemon restarts": {want: []string{lost}, happen: func(r *rig) {
 			r.end("replica arbiter")
 			r.pass(10 * time.Second)

@@ -189,6 +189,8 @@ func recordsOf(all map[string]record, owner string) map[subject]record {
 func (w *Watcher) put(sub subject, r record) {
 	if old, known := w.records[sub]; known {
 		r.Version = old.Version + 1
+	} else {
+		w.edits.stored = nil // its namespace may be new
 	}
 	r.Written = w.env.Now().UTC()
 	w.records[sub] = r

@@ -25,6 +25,7 @@ type enforcement struct {
 	set       *policy.Set
 	until     time.Time
 	lost      parts                     // already at that time, so the set says nothing about them
+	isLatest  bool                      // it has the recent changes, which may be the first writes of the loss
 	commanded map[api.PolicyName]string // the versions that commands have given to its policies since
 }
 
@@ -42,6 +43,7 @@ func (w *Watcher) noteEnforced(sub subject, workloads []*identity.Workload, last
 	}
 
 	e := enforcement{set: last, until: now}
+	latest := enforcement{set: last, until: now, isLatest: true} // the recent changes may also have allowed calls
 	for _, c := range slices.Backward(w.recent) {
 		if c.followed != nil && !c.followed[sub.Namespace] {
 			break
@@ -52,15 +54,17 @@ func (w *Watcher) noteEnforced(sub subject, workloads []*identity.Workload, last
 		}
 		if before.active() != 0 {
 			e = enforcement{set: c.before.Policies.Set, until: c.at, lost: r.Parts &^ before.active()}
+			if e.set == last {
+				latest.lost = e.lost
+			}
 		}
 	}
 
 	if len(l.enforced) == 0 {
-		e.lost, l.wasUntried = 0, r.Untried
-		l.addEnforced(e)
-		e = enforcement{set: last, until: now} // the recent changes may also have allowed calls
+		e.lost, latest.lost, l.wasUntried = 0, 0, r.Untried
 	}
 	l.addEnforced(e)
+	l.addEnforced(latest)
 }
 
 func (l *lapse) addEnforced(e enforcement) {
@@ -143,7 +147,7 @@ func (w *Watcher) compareLosses(s *state.State) {
 		f := finding{subject: sub, workloads: running().workloadsOf(s, sub)}
 		f.now = protectionOf(s, sub, f.workloads)
 		f.lost = w.records[sub].Parts &^ f.now.active()
-		if f.lost != 0 && f.now.written != 0 {
+		if f.lost != 0 && (f.now.written != 0 || len(running()[sub]) > 0) {
 			w.noteUntried(f, current)
 		}
 	}
@@ -168,7 +172,7 @@ func (w *Watcher) noteUntried(f finding, current *comparison) {
 			relabeled.workloads = append(relabeled.workloads, then)
 		}
 	}
-	narrowed := current.narrows(l, f) || current.narrows(l, relabeled)
+	narrowed := current.narrows(l.enforced, f) || current.narrows(l.enforced, relabeled)
 	l.narrowed = l.narrowed || narrowed
 	if untried := l.wasUntried || narrowed; untried != r.Untried {
 		r.Untried = untried
@@ -186,6 +190,9 @@ func (w *Watcher) enforcesUntried(l loss, undone map[api.PolicyName]string) bool
 	restored := newComparison(l.state.View, set)
 	return slices.ContainsFunc(l.findings, func(f finding) bool {
 		lapse := w.lapseOf(f.subject)
-		return lapse.wasUntried || restored.narrows(lapse, f)
+
+		// The undos may revert the first writes too, such as the deletion of a Deny rule.
+		earlier := slices.DeleteFunc(slices.Clone(lapse.enforced), func(e enforcement) bool { return e.isLatest })
+		return lapse.wasUntried || restored.narrows(earlier, f)
 	})
 }

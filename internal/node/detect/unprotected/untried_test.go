@@ -201,6 +201,23 @@ func TestAdviceEnforcesNoUntriedRules(t *testing.T) {
 			r.start()
 			r.apply(api.ApplyRequest{Do: api.DoLift})
 		}, setMode},
+		"that permission precedes a second loss": {func(r *rig) {
+			r.object("shop/out", closeOut)
+			r.expect()
+			r.object("shop/out", "")
+			r.expect("shop/db lost the isolation of egress")
+			r.command("shop/more", allowWeb)
+			r.label("shop", alert)
+			r.pass(time.Minute)
+			r.objects(map[string]string{"shop/out": closeOut, "shop/more": ""})
+		}, tryFirst},
+		"a Deny rule is deleted just before the isolation": {func(r *rig) {
+			r.object("shop/deny", "podSelector: {}, isolate: false, priority: 1, "+
+				"ingress: [{action: Deny, from: [{podSelector: {}}], ports: [{port: 22}]}]")
+			r.expect()
+			r.object("shop/deny", "")
+			r.object("shop/closed", "")
+		}, "restore it: bulkhead undo 3;"},
 		"an unseen isolation was then enforced": {func(r *rig) {
 			r.stop()
 			r.object("shop/out", closeOut)
@@ -273,7 +290,16 @@ func TestLabelsAreNotRestoredForUntriedRules(t *testing.T) {
 	for name, happen := range map[string]func(*rig){
 		"with the loss":     func(r *rig) { isolate(r); r.pass(5 * time.Second); mislabel(r) },
 		"with a lower mode": func(r *rig) { mislabel(r); isolate(r); r.label("shop", map[string]string{"": "alert"}) },
-		"after the loss":    func(r *rig) { mislabel(r); r.expect("kubectl -n shop patch"); isolate(r) },
+		"under the switch, before a restart": func(r *rig) {
+			mislabel(r)
+			r.expect("kubectl -n shop patch")
+			r.apply(api.ApplyRequest{Mode: "learn", Services: []string{"*"}})
+			isolate(r)
+			r.stop()
+			r.start()
+			r.apply(api.ApplyRequest{Do: api.DoLift})
+		},
+		"after the loss": func(r *rig) { mislabel(r); r.expect("kubectl -n shop patch"); isolate(r) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := newDeployment(t)

@@ -238,7 +238,7 @@ func (w *Watcher) Check(ctx context.Context) {
 	w.edits.store(s.Policies.Set, w.records, w.env.Now())
 	isOpen := w.report(ctx, s, found, listed)
 	w.settled = nil
-	if !waiting && !isOpen {
+	if !waiting && !isOpen && !w.awaitsExpiry() {
 		w.settled = s
 	}
 }
