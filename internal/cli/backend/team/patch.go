@@ -14,6 +14,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/impact"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/patch"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/resolve"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
@@ -64,12 +65,13 @@ func (g *Graphs) Patch(ctx context.Context, r api.PatchRequest) (api.Patch, erro
 		b.Notef("your role cannot check that %s exists; the rule applies to that exact service name and port", name)
 	}
 	b.TrySeparately(func(fork *patch.Builder) { n.checkOthers(fork, &r) })
-	gains := n.checkOthers(b, &r)
+	gains, denials := n.checkOthers(b, &r)
 	if b.Withhold(command.Command.RestrictsLookups) {
 		b.Notef("only a cluster administrator can run protect --lookups, because it needs the daemons")
 	}
 	p, err := b.Finish()
 	p.Effect.Changes = append(p.Effect.Changes, gains...)
+	markDenied(p.Effect.Changes, denials)
 	p.Effect.Overridable = decidesUnrecorded(b) || len(r.Revisions)+len(r.Reworks) > 0 && len(p.Effect.Changes) > 0
 	p.Subjects = subjects
 	p.Edges = nil // only the daemons record decisions
@@ -128,8 +130,9 @@ func (n *namespace) withImposedIsolation() (*state.State, error) {
 }
 
 // checkOthers reports the recorded calls for which policies outside the namespace defeat the patch. It returns the
-// permissions that the patch gains by preceding a Deny rule of those policies, which the writer cannot see.
-func (n *namespace) checkOthers(b *patch.Builder, r *api.PatchRequest) (gains []api.PermissionChange) {
+// permissions that the patch gains by preceding a Deny rule of those policies, which the writer cannot see, and the ends that
+// still deny a call.
+func (n *namespace) checkOthers(b *patch.Builder, r *api.PatchRequest) (gains []api.PermissionChange, denials []denial) {
 	comparedAt := n.now
 	if r.Until.IsZero() { // a permanent permission is a gain over a temporary one
 		comparedAt = effect.Forever
@@ -158,6 +161,9 @@ func (n *namespace) checkOthers(b *patch.Builder, r *api.PatchRequest) (gains []
 		}
 
 		check := func(dir policy.Direction, end, peer flow.End, published servicegraph.Side) {
+			if all.Side(dir).Verdict != policy.Allow {
+				denials = append(denials, denial{dir, end, peer, flow.PortName(key.Protocol, key.Port)})
+			}
 			switch owner, doubt := end.Service.Namespace, unknownOrder(own.Side(dir), published); {
 			case all.Side(dir).Verdict == policy.Allow:
 				if allBefore.Side(dir).Verdict == policy.Deny && ownBefore.Side(dir).Verdict == policy.Allow {
@@ -177,7 +183,30 @@ func (n *namespace) checkOthers(b *patch.Builder, r *api.PatchRequest) (gains []
 		check(policy.Egress, key.Client, key.Server, sides.Egress)
 		check(policy.Ingress, key.Server, key.Client, sides.Ingress)
 	}
-	return gains
+	return gains, denials
+}
+
+// denial is an end that denies a recorded call.
+type denial struct {
+	direction policy.Direction
+	end, peer flow.End
+	port      string
+}
+
+// markDenied adds the caveat to the gains whose other end denies a call. The writer cannot see the policies of that end.
+func markDenied(rows []api.PermissionChange, denials []denial) {
+	for _, d := range denials {
+		for i, row := range rows {
+			isOtherEnd := row.Service == d.peer.String() && row.Peer == d.end.String() && row.Direction != d.direction.String()
+			if !isOtherEnd || row.Gains == "" || row.DeniedByPeer != "" {
+				continue
+			}
+			rows[i].DeniedByPeer = impact.MayBeDenied
+			if row.Gains == d.port {
+				rows[i].DeniedByPeer = "the policies of " + d.end.String() + " still deny them"
+			}
+		}
+	}
 }
 
 // evaluator returns a function that decides an edge regardless of modes: by a set of own policies alone, and together with

@@ -138,6 +138,10 @@ func TestTeamWritesOnlyItsOwnEnd(t *testing.T) {
 		if err != nil || !strings.Contains(got, want) || (want == "" && got != "") {
 			t.Errorf("%v: got %q, %v; want %q", call, got, err, want)
 		}
+		hasCaveat := slices.ContainsFunc(p.Effect.Changes, func(c api.PermissionChange) bool { return c.DeniedByPeer != "" })
+		if hasCaveat != strings.Contains(want, "until the owner") {
+			t.Errorf("%v: got the effect %+v, want a caveat exactly if the other end denies the call", call, p.Effect)
+		}
 		if len(p.Edits) == 0 || slices.ContainsFunc(p.Edits, func(e api.PolicyText) bool { return e.Namespace != "shop" }) {
 			t.Errorf("%v: got the edits %+v, want some, and only in shop", call, p.Edits)
 		}
