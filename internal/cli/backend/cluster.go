@@ -254,6 +254,9 @@ func resultOf(edits, changes []edit) api.ApplyResult {
 	return r
 }
 
+// otherNodesDelay is how long the result of a new mode waits for the nodes of its service. One of them may be down.
+const otherNodesDelay = 2 * time.Second
+
 // setMode implements PUT on api.PathModes.
 func (b *Cluster) setMode(ctx context.Context, want api.ServiceMode) (api.ServiceMode, error) {
 	r := api.ApplyRequest{Mode: want.Mode, Services: []string{want.Service}, Token: want.Token}
@@ -265,11 +268,17 @@ func (b *Cluster) setMode(ctx context.Context, want api.ServiceMode) (api.Servic
 		return api.ServiceMode{}, err
 	}
 	actual := api.ServiceMode{Service: want.Service, Mode: want.Mode}
-	rows, _ := b.daemon.Modes(ctx) // the change itself succeeded
-	i := slices.IndexFunc(rows, func(m api.ServiceMode) bool { return m.Service == want.Service })
-	if i >= 0 && want.Service != allServices {
-		actual = rows[i]
-	}
+
+	// The other nodes get the change a moment later than the daemon that answers. The change itself has succeeded.
+	deadline := time.Now().Add(otherNodesDelay)
+	_, _ = poll(ctx, func(ctx context.Context) (bool, error) {
+		rows, err := b.daemon.Modes(ctx)
+		i := slices.IndexFunc(rows, func(m api.ServiceMode) bool { return m.Service == want.Service })
+		if i >= 0 && want.Service != allServices {
+			actual = rows[i]
+		}
+		return actual.Protection.Status != api.ProtectionUnconfirmed || time.Now().After(deadline), err
+	})
 	if actual.Mode != want.Mode && want.Mode != api.ModeDefault && actual.Source != api.ModeFromSwitch { // the result names that
 		warning := fmt.Sprintf("the annotation is %s, but another setting overrides it; see: kubectl bulkhead status", want.Mode)
 		actual.Warnings = append(actual.Warnings, warning)
