@@ -47,8 +47,8 @@ spec:
   path: ./policies
   prune: true
   wait: true
-  # Ready once the nodes have each policy. A node that does not answer holds up nothing. Repeat the entry for
-  # GlobalPolicy and AddressGroup if the folder has them.
+  # Ready once the nodes have each policy. A node that does not answer can delay that, but does not prevent it.
+  # Repeat the entry for GlobalPolicy and AddressGroup if the folder has them.
   healthCheckExprs:
   - apiVersion: bulkhead.dev/v1alpha1
     kind: Policy

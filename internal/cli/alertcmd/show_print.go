@@ -41,7 +41,11 @@ func printAlert(v cli.View, al *ShownAlert) {
 		printCalls(v, al)
 	}
 	v.DetailIf(al.Calls != nil).Prose("%s", al.Reason)
-	v.DetailIf(al.Calls != nil).Prose("This happened %s %s.", count.Of(al.Count, "time", "times"), during(al.First, al.Last))
+	if al.Kind == alert.Unprotected { // its count is that of the reports about one state
+		v.Prose("This was reported %s.", during(al.First, al.Last))
+	} else {
+		v.DetailIf(al.Calls != nil).Prose("This happened %s %s.", count.Of(al.Count, "time", "times"), during(al.First, al.Last))
+	}
 	for _, summary := range cli.Names(al.Processes, func(p Process) string { return p.Summary }) {
 		v.Prose("A call came from %s.", summary)
 	}

@@ -81,6 +81,6 @@ func TestNextDaemonReplacesOutdatedAdvice(t *testing.T) {
 		r.stop()
 		r.restartHistory()
 		r.start()
-		r.expect("that came from Policy shop/db", "restore the missing policies from their source, or write new ones: bulkhead protect shop/db;")
+		r.expect("that protection came from Policy shop/db", "restore the missing policies from their source, or write new ones: bulkhead protect shop/db;")
 	})
 }

@@ -62,6 +62,9 @@ func (w *Watcher) alertOf(ctx context.Context, s *state.State, e episode, group 
 			isUntried := func(f finding) bool { return w.records[f.subject].Untried }
 			if !slices.ContainsFunc(group, needsPolicy) && slices.ContainsFunc(group, isUntried) {
 				label = "the policies may allow less than those that were last enforced, so try them first: "
+				if has(advice.Enforce) {
+					label = "some policies may allow less than those that were last enforced, so try those first, and enforce the others: "
+				}
 			}
 			if len(opening) > 0 {
 				label = "remove that rule in its source, or narrow it to the learned calls: "
@@ -71,7 +74,7 @@ func (w *Watcher) alertOf(ctx context.Context, s *state.State, e episode, group 
 			}
 		}
 		if len(managed) > 0 {
-			label = count.List(managed, maxNamed) + ", so revert the commit in its source, or have that applied again if it is unchanged; " +
+			label = count.List(managed, maxNamed) + ", so revert the commit in its source; if no commit caused this, apply the source again; " +
 				"to list the changes: "
 			if len(list) > 1 {
 				label = strings.TrimSuffix(label, ": ") + " and end the other losses: "
@@ -83,6 +86,9 @@ func (w *Watcher) alertOf(ctx context.Context, s *state.State, e episode, group 
 		}
 		if has(advice.Relabel) && slices.ContainsFunc(group, relabeler{w, s}.wouldBlock) {
 			a.Advice += "; if the mode does not return with the labels, this alert then suggests the command that sets it"
+		}
+		if has(advice.Enforce) && w.env.Config.Kubernetes != nil {
+			a.Advice += "; if a commit has lowered the mode, revert that commit instead"
 		}
 		a.Advice += "; to accept the new state, acknowledge this alert"
 	}
@@ -134,7 +140,7 @@ func (w *Watcher) describeLoss(words directory.Words, group []finding, mismatche
 		sentences = append(sentences, namesOf(words, byKind[text])+" lost "+text)
 	}
 	if len(policies) > 0 {
-		sentences = append(sentences, "that came from "+count.List(ordered.Union(policies), maxNamed))
+		sentences = append(sentences, "that protection came from "+count.List(ordered.Union(policies), maxNamed))
 	}
 	if len(mismatches) > 0 {
 		sentences = append(sentences, "the labels no longer match "+count.List(mismatches, maxNamed))
