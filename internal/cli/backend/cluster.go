@@ -271,8 +271,8 @@ func (b *Cluster) setMode(ctx context.Context, want api.ServiceMode) (api.Servic
 
 	// The other nodes get the change a moment later than the daemon that answers. The change itself has succeeded.
 	deadline := time.Now().Add(otherNodesDelay)
-	_, _ = poll(ctx, func(ctx context.Context) (bool, error) {
-		rows, err := b.daemon.Modes(ctx)
+	_, _ = poll(ctx, func(context.Context) (bool, error) {
+		rows, err := b.daemon.Modes(ctx) // the time limit of poll would lose the answer of a slow daemon
 		i := slices.IndexFunc(rows, func(m api.ServiceMode) bool { return m.Service == want.Service })
 		if i >= 0 && want.Service != allServices {
 			actual = rows[i]

@@ -143,8 +143,8 @@ func (w *Watcher) readmitControllers(ctx context.Context, s *state.State, runnin
 			}
 		}
 		if l := w.lapses[sub]; l != nil {
-			for _, c := range l.causes { // what an edit has taken from all pods is lost
-				lost |= c.taken &^ present
+			for _, c := range l.causes { // what the pods of that time still lack is lost
+				lost |= c.taken &^ protectionOf(s, sub, c.from).active()
 			}
 		}
 		if excused := neverHad &^ lost; excused != 0 {
@@ -183,8 +183,8 @@ func (w *Watcher) partsOfKind(ctx context.Context, s *state.State, r record, x *
 	return had
 }
 
-// forgetMixed drops the further entries of the controllers to whose pods an edit has given a new part, because an absent pod
-// would have gained it too.
+// forgetMixed drops the further entries of the controllers to whose pods an edit has given a new part, unless their weakest
+// pod is absent.
 func (w *Watcher) forgetMixed(c change, running members) {
 	for sub, workloads := range running {
 		r := w.records[sub]
@@ -195,8 +195,11 @@ func (w *Watcher) forgetMixed(c change, running members) {
 		r.Controllers = maps.Clone(r.Controllers)
 		for name, active := range after {
 			if gained := active &^ before[name] &^ r.Parts; gained != 0 {
-				delete(r.Controllers, name+mixedRoles)
-				delete(r.Controllers, name+mixedTemplates)
+				for _, suffix := range []string{mixedRoles, mixedTemplates} {
+					if r.Controllers[name+suffix].Ended.IsZero() { // the edit may not select a pod that is absent now
+						delete(r.Controllers, name+suffix)
+					}
+				}
 			}
 		}
 		if len(r.Controllers) < len(w.records[sub].Controllers) {

@@ -219,6 +219,20 @@ func TestRolesOfStatefulSet(t *testing.T) {
 			r.expect()
 			start(r, "arbiter", "b")
 		}},
+		"an edit takes a part from one role while a weaker one is absent": {want: []string{lost}, happen: func(r *rig) {
+			r.end("arbiter")
+			r.pass(10 * time.Second)
+			r.object("shop/in", "podSelector: {matchLabels: {role: primary}}, policyTypes: [Ingress]")
+		}},
+		"an edit gives a part to the only running role": {happen: func(r *rig) {
+			r.object("shop/out", "")
+			r.expect()
+			r.end("replica arbiter")
+			r.pass(10 * time.Second)
+			r.object("shop/out", "podSelector: {matchLabels: {role: primary}}, policyTypes: [Egress]")
+			r.pass(10 * time.Second)
+			start(r, "arbiter", "a")
+		}},
 		"the weakest returns during another loss": {happen: func(r *rig) {
 			r.end("arbiter")
 			r.pass(10 * time.Second)

@@ -1,6 +1,7 @@
 package unprotected
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -187,12 +188,28 @@ func (w *Watcher) enforcesUntried(l loss, undone map[api.PolicyName]string) bool
 	if set == nil {
 		return true
 	}
+
+	// The undos may revert the first writes of the loss too, such as the deletion of a Deny rule.
+	reverted := maps.Clone(undone)
+	maps.DeleteFunc(reverted, func(name api.PolicyName, text string) bool { return text == textIn(l.state.Policies.Set, name) })
+	revertedSets := map[*policy.Set]*policy.Set{}
+	withoutFirstWrites := func(e enforcement) enforcement {
+		if e.isLatest {
+			if revertedSets[e.set] == nil {
+				revertedSets[e.set] = cmp.Or(setWith(e.set, reverted), e.set)
+			}
+			e.set = revertedSets[e.set]
+		}
+		return e
+	}
+
 	restored := newComparison(l.state.View, set)
 	return slices.ContainsFunc(l.findings, func(f finding) bool {
 		lapse := w.lapseOf(f.subject)
-
-		// The undos may revert the first writes too, such as the deletion of a Deny rule.
-		earlier := slices.DeleteFunc(slices.Clone(lapse.enforced), func(e enforcement) bool { return e.isLatest })
+		var earlier []enforcement
+		for _, e := range lapse.enforced {
+			earlier = append(earlier, withoutFirstWrites(e))
+		}
 		return lapse.wasUntried || restored.narrows(earlier, f)
 	})
 }

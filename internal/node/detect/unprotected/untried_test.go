@@ -218,6 +218,28 @@ func TestAdviceEnforcesNoUntriedRules(t *testing.T) {
 			r.object("shop/deny", "")
 			r.object("shop/closed", "")
 		}, "restore it: bulkhead undo 3;"},
+		"a permission just before a removed label is narrowed later": {func(r *rig) {
+			r.command("shop/more", allowWeb)
+			r.pass(10 * time.Second)
+			r.label("shop", nil)
+			r.pass(time.Minute)
+			r.object("shop/more", allowAPI)
+		}, tryFirst},
+		"a permission just before a removed label is denied later": {func(r *rig) {
+			r.command("shop/more", allowWeb)
+			r.pass(10 * time.Second)
+			r.label("shop", nil)
+			r.pass(time.Minute)
+			r.object("shop/deny", "podSelector: {}, isolate: false, priority: 1, "+
+				"ingress: [{action: Deny, from: [{podSelector: {matchLabels: {app: web}}}]}]")
+		}, tryFirst},
+		"a committed permission just before a removed label is narrowed later": {func(r *rig) {
+			r.object("shop/more", allowWeb)
+			r.pass(10 * time.Second)
+			r.label("shop", nil)
+			r.pass(time.Minute)
+			r.object("shop/more", allowAPI)
+		}, tryFirst},
 		"an unseen isolation was then enforced": {func(r *rig) {
 			r.stop()
 			r.object("shop/out", closeOut)
