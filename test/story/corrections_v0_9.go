@@ -312,6 +312,14 @@ var correctionsOfV09 = []*correction{
 		},
 	},
 	{
+		since: "v0.9.0", commands: "`policy history`",
+		result: "In Kubernetes, if another tool writes within half a second of a command, its row has that tool in `who`, instead of `kubectl-bulkhead`.",
+		explains: func(d difference) bool {
+			want, got := d.texts()
+			return d.in("policy history") && d.subject == "[].who" && want == "kubectl-bulkhead" && got == "kubectl"
+		},
+	},
+	{
 		since: "v0.9.0", commands: "`mode`, `policy history`",
 		result: "In Kubernetes, the field manager of every mode is `bulkhead` instead of `kubectl-bulkhead`, so Flux keeps it.",
 	},
