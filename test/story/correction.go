@@ -326,6 +326,18 @@ func (d difference) regroupsRows() bool {
 	return rows != formerRows && edits == formerEdits
 }
 
+// listsUpdateBy reports whether a row of policy history by a tool has an update. In the stories, kubectl only creates the
+// policies that it writes right after a command, so that update would be the command's.
+func (c typedCommand) listsUpdateBy(tool string) bool {
+	type row struct {
+		Who     string
+		Changed int
+	}
+	var rows []row
+	_ = json.Unmarshal([]byte(c.stdout), &rows) // other output has no rows
+	return slices.ContainsFunc(rows, func(r row) bool { return r.Who == tool && r.Changed > 0 })
+}
+
 // setsNamespace reports whether a command gives one of some modes to a namespace of Kubernetes.
 func (c *command) setsNamespace(modes ...string) bool {
 	return c != nil && len(c.args) == 1 && c.project() != "" && slices.Contains(modes, c.mode()) && c.isInKubernetes()

@@ -316,7 +316,8 @@ var correctionsOfV09 = []*correction{
 		result: "In Kubernetes, if another tool writes within half a second of a command, its row has that tool in `who`, instead of `kubectl-bulkhead`.",
 		explains: func(d difference) bool {
 			want, got := d.texts()
-			return d.in("policy history") && d.subject == "[].who" && want == "kubectl-bulkhead" && got == "kubectl"
+			isOfAuthor := d.in("policy history") && d.subject == "[].who" && want == "kubectl-bulkhead" && got == "kubectl"
+			return isOfAuthor && !d.current.listsUpdateBy("kubectl")
 		},
 	},
 	{

@@ -143,8 +143,9 @@ func (w *Watcher) readmitControllers(ctx context.Context, s *state.State, runnin
 			}
 		}
 		if l := w.lapses[sub]; l != nil {
-			for _, c := range l.causes { // what the pods of that time still lack is lost
-				lost |= c.taken &^ protectionOf(s, sub, c.from).active()
+			for _, c := range l.causes {
+				stillLacking := c.had &^ protectionOf(s, sub, c.from).active() // in the pods of that time
+				lost |= c.taken & (stillLacking | ^present)
 			}
 		}
 		if excused := neverHad &^ lost; excused != 0 {

@@ -164,7 +164,7 @@ func (w *Watcher) follow(c change) {
 		if c.declared && r.Parts&taken != 0 {
 			w.accept(sub, r.Parts&^taken)
 		} else if l := w.lapseOf(sub); r.Parts&taken != 0 {
-			c.taken, c.from, w.lastCause = taken, workloads, c.at
+			c.taken, c.from, c.had, w.lastCause = taken, workloads, before.written, c.at
 			l.add(c.cause)
 			if l.since.IsZero() && len(running[sub]) > 0 {
 				l.since = c.at

@@ -140,13 +140,8 @@ func managersOf(keys map[string]bool, objects map[string]*live.Object) string {
 }
 
 // mayShareChange is false for the plugin and another tool, because a change has one author, by which commands are recognized.
-// An update without an author has only removed fields, as an undo often does. A deletion has none either, but is usually a part
-// of a commit.
-func mayShareChange(a, b api.ObjectChange) bool {
-	fitsAnyAuthor := func(c api.ObjectChange) bool {
-		return c.Who == "" && !slices.ContainsFunc(c.Policies, func(e api.PolicyEdit) bool { return e.Before != "" && !e.Removed })
-	}
-	return fitsAnyAuthor(a) || fitsAnyAuthor(b) || policyhistory.MayBePlugin(a.Who) == policyhistory.MayBePlugin(b.Who)
+func mayShareChange(a, b string) bool {
+	return a == "" || b == "" || policyhistory.MayBePlugin(a) == policyhistory.MayBePlugin(b)
 }
 
 // writtenAt returns when the API server has stored the first of some objects, so that all nodes give their change the same
@@ -183,8 +178,7 @@ func (h *objectHistory) record(p *desired.Plan, objects map[string]*live.Object,
 	defer h.mu.Unlock()
 	// An edit continues the latest change if it follows soon and is about other objects.
 	who := managersOf(keys, objects)
-	followsSoon := len(h.changes) > 0 && now.Sub(h.last) < sameChange
-	continues := followsSoon && mayShareChange(h.changes[len(h.changes)-1], api.ObjectChange{Who: who, Policies: policies})
+	continues := len(h.changes) > 0 && now.Sub(h.last) < sameChange && mayShareChange(h.changes[len(h.changes)-1].Who, who)
 	isLate := false
 	for key := range keys {
 		// An object without a time comes from a list. So does a repeated deletion, which the cache missed before a crash.
