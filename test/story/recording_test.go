@@ -61,9 +61,10 @@ func record(s story, steps source, with programs, folder fstest.MapFS) *recordin
 }
 
 // isComparable reports whether two releases have to agree on a step. What traffic in flight teaches depends on timing, and
-// the prompts of a terminal are for people. The step lose follows an alert that releases before v0.9.0 lack.
+// the prompts of a terminal are for people. The steps that lose protection follow an alert that releases before v0.9.0 lack.
 func isComparable(step string) bool {
-	return step != "keep-calling" && !strings.HasPrefix(step, "attend ") && !strings.HasPrefix(step, "lose ")
+	name, _, _ := strings.Cut(step, " ")
+	return !slices.Contains([]string{"keep-calling", "attend", "lose", "lose-narrowed"}, name)
 }
 
 // outcomeOf returns what has happened since the player had some number of turns and of commands.

@@ -22,8 +22,6 @@ const (
 
 	// maxSkew is above the difference between the clocks of a user and a node.
 	maxSkew = time.Minute
-	// sameMoment is above the pause between the edits of one change.
-	sameMoment = time.Second
 )
 
 // journaled is a pointer to an Entry, or to a type that embeds one.
@@ -62,13 +60,10 @@ func CausesOf[C journaled](changes []api.ObjectChange, commands []C) [][]C {
 	for i, c := range changes {
 		out[i] = make([]C, len(c.Policies)+len(c.Modes))
 		for _, command := range commands {
-			// A write that only removes something has no author, so it may have joined the change of another tool.
-			e := command.entry()
-			mayBeCause := MayBePlugin(c.Who) && e.IsNear(c.Time) || e.distance(c.Time) < sameMoment
-			if !mayBeCause {
+			if !MayBePlugin(c.Who) || !command.entry().IsNear(c.Time) {
 				continue
 			}
-			writes := e.Writes()
+			writes := command.entry().Writes()
 			for j, seen := range c.Policies {
 				k := slices.IndexFunc(writes, func(w api.PolicyText) bool { return isEdit(w, seen) })
 				if k >= 0 && !isRepeated(seen.PolicyName, writes[k].Before, c.Time) {
@@ -76,21 +71,16 @@ func CausesOf[C journaled](changes []api.ObjectChange, commands []C) [][]C {
 				}
 			}
 			for j, seen := range c.Modes {
-				if k := slices.Index(e.Modes, seen); k >= 0 && !isRepeated(NameOfMode(seen), seen.Before, c.Time) {
+				if k := slices.Index(command.entry().Modes, seen); k >= 0 && !isRepeated(NameOfMode(seen), seen.Before, c.Time) {
 					matches = append(matches, match{write{command, len(writes) + k}, i, len(c.Policies) + j})
 				}
 			}
 		}
 	}
 
-	// The change of another tool gets only the writes that explain nothing else.
-	doubt := func(m match) time.Duration {
-		if !MayBePlugin(changes[m.change].Who) {
-			return maxSkew
-		}
-		return m.command.entry().distance(changes[m.change].Time)
-	}
-	slices.SortStableFunc(matches, func(a, b match) int { return cmp.Compare(doubt(a), doubt(b)) })
+	slices.SortStableFunc(matches, func(a, b match) int {
+		return cmp.Compare(a.command.entry().distance(changes[a.change].Time), b.command.entry().distance(changes[b.change].Time))
+	})
 	var none C
 	used := map[write]bool{}
 	for _, m := range matches {

@@ -50,19 +50,6 @@ func TestCausesOfRepeatedEdits(t *testing.T) {
 	}
 }
 
-// The undo of a rule has no field manager, so it can join the change that kubectl has just begun.
-func TestWriteInChangeOfAnotherTool(t *testing.T) {
-	name, began := api.PolicyName{Name: "db"}, time.Unix(100, 0)
-	undo := &Entry{Began: began, Time: began.Add(time.Second), Policies: []api.PolicyText{{PolicyName: name, Before: "a", After: "b"}}}
-	for offset, want := range map[time.Duration]*Entry{-400 * time.Millisecond: undo, -10 * time.Second: nil, 10 * time.Second: nil} {
-		edits := []api.PolicyEdit{{PolicyName: api.PolicyName{Name: "closed"}}, {PolicyName: name, Before: "a"}}
-		got := CausesOf([]api.ObjectChange{{Time: began.Add(offset), Who: "kubectl", Policies: edits}}, []*Entry{undo})[0]
-		if !slices.Equal(got, []*Entry{nil, want}) {
-			t.Errorf("%v: got %v, want %v for the second edit", offset, got, want)
-		}
-	}
-}
-
 func TestSameVersion(t *testing.T) {
 	const text = "{metadata: {name: db}, spec: {priority: 5}}"
 	for other, want := range map[string]bool{

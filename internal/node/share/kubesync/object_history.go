@@ -41,6 +41,7 @@ type objectHistory struct {
 	sizes   []int              // of each change, in bytes
 	last    time.Time          // of the latest edit
 	edited  map[string]bool    // the objects of the latest change, by objectKey
+	writer  string             // the author of the latest change, or else its likely one
 	deleted map[string]bool    // the policies whose last edit under an earlier daemon was their deletion, by objectKey
 
 	storing sync.Mutex
@@ -178,7 +179,8 @@ func (h *objectHistory) record(p *desired.Plan, objects map[string]*live.Object,
 	defer h.mu.Unlock()
 	// An edit continues the latest change if it follows soon and is about other objects.
 	who := managersOf(keys, objects)
-	continues := len(h.changes) > 0 && now.Sub(h.last) < sameChange && mayShareChange(h.changes[len(h.changes)-1].Who, who)
+	writer := cmp.Or(who, h.lastAuthorOf(policies))
+	continues := len(h.changes) > 0 && now.Sub(h.last) < sameChange && mayShareChange(h.writer, writer)
 	isLate := false
 	for key := range keys {
 		// An object without a time comes from a list. So does a repeated deletion, which the cache missed before a crash.
@@ -197,8 +199,9 @@ func (h *objectHistory) record(p *desired.Plan, objects map[string]*live.Object,
 		h.highest, h.late = h.nextNumber(writtenAt(keys, objects, now)), false
 		h.changes = append(h.changes, api.ObjectChange{Number: h.highest, Time: now})
 		h.sizes = append(h.sizes, 0)
-		h.edited = map[string]bool{}
+		h.edited, h.writer = map[string]bool{}, ""
 	}
+	h.writer = cmp.Or(h.writer, writer)
 	latest := len(h.changes) - 1
 	c := &h.changes[latest]
 	c.Policies = append(c.Policies, policies...)
@@ -212,6 +215,21 @@ func (h *objectHistory) record(p *desired.Plan, objects map[string]*live.Object,
 		h.edited[key] = true
 	}
 	h.trim()
+}
+
+// lastAuthorOf returns the author of the last change to the policies that some edits update, or "". An update that only removes
+// fields has no author of its own, and is usually the undo or the next commit of that one.
+func (h *objectHistory) lastAuthorOf(edits []api.PolicyEdit) string {
+	updated := map[api.PolicyName]bool{}
+	for _, e := range edits {
+		updated[e.PolicyName] = e.Before != "" && !e.Removed
+	}
+	for _, c := range slices.Backward(h.changes) {
+		if slices.ContainsFunc(c.Policies, func(e api.PolicyEdit) bool { return updated[e.PolicyName] }) {
+			return c.Who
+		}
+	}
+	return ""
 }
 
 // recordLate begins the object history again after a plan. The lists of several kinds can share one number.
