@@ -190,25 +190,25 @@ func (w *Watcher) enforcesUntried(l loss, undone map[api.PolicyName]string) bool
 	}
 
 	// The undos may revert the first writes of the loss too, such as the deletion of a Deny rule.
-	reverted := maps.Clone(undone)
-	maps.DeleteFunc(reverted, func(name api.PolicyName, text string) bool { return text == textIn(l.state.Policies.Set, name) })
-	revertedSets := map[*policy.Set]*policy.Set{}
-	withoutFirstWrites := func(e enforcement) enforcement {
-		if e.isLatest {
-			if revertedSets[e.set] == nil {
-				revertedSets[e.set] = cmp.Or(setWith(e.set, reverted), e.set)
-			}
-			e.set = revertedSets[e.set]
+	reverted := map[[2]*policy.Set]*policy.Set{}
+	withoutFirstWrites := func(before, latest *policy.Set) *policy.Set {
+		key := [2]*policy.Set{before, latest}
+		if reverted[key] == nil {
+			texts := maps.Clone(undone)
+			maps.DeleteFunc(texts, func(name api.PolicyName, text string) bool { return text != textIn(before, name) })
+			reverted[key] = cmp.Or(setWith(latest, texts), latest)
 		}
-		return e
+		return reverted[key]
 	}
 
 	restored := newComparison(l.state.View, set)
 	return slices.ContainsFunc(l.findings, func(f finding) bool {
 		lapse := w.lapseOf(f.subject)
-		var earlier []enforcement
-		for _, e := range lapse.enforced {
-			earlier = append(earlier, withoutFirstWrites(e))
+		earlier := slices.Clone(lapse.enforced)
+		for i, e := range earlier {
+			if e.isLatest && i > 0 {
+				earlier[i].set = withoutFirstWrites(earlier[i-1].set, e.set)
+			}
 		}
 		return lapse.wasUntried || restored.narrows(earlier, f)
 	})

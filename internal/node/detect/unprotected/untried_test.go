@@ -20,6 +20,7 @@ const (
 
 // Only the policies that were last enforced are known to allow the calls of a service.
 func TestAdviceEnforcesNoUntriedRules(t *testing.T) {
+	const denySSH = "podSelector: {}, isolate: false, priority: 1, ingress: [{action: Deny, from: [{podSelector: {}}], ports: [{port: 22}]}]"
 	allowWeb := strings.Replace(allowAPI, "app: api", "app: web", 1)
 	alert := map[string]string{"": "alert"}
 	for name, tt := range map[string]struct {
@@ -212,11 +213,18 @@ func TestAdviceEnforcesNoUntriedRules(t *testing.T) {
 			r.objects(map[string]string{"shop/out": closeOut, "shop/more": ""})
 		}, tryFirst},
 		"a Deny rule is deleted just before the isolation": {func(r *rig) {
-			r.object("shop/deny", "podSelector: {}, isolate: false, priority: 1, "+
-				"ingress: [{action: Deny, from: [{podSelector: {}}], ports: [{port: 22}]}]")
+			r.object("shop/deny", denySSH)
 			r.expect()
 			r.object("shop/deny", "")
 			r.object("shop/closed", "")
+		}, "restore it: bulkhead undo 3;"},
+		"that Deny rule is restored by hand": {func(r *rig) {
+			r.object("shop/deny", denySSH)
+			r.expect()
+			r.object("shop/deny", "")
+			r.object("shop/closed", "")
+			r.pass(time.Minute)
+			r.object("shop/deny", denySSH)
 		}, "restore it: bulkhead undo 3;"},
 		"a permission just before a removed label is narrowed later": {func(r *rig) {
 			r.command("shop/more", allowWeb)
@@ -224,6 +232,15 @@ func TestAdviceEnforcesNoUntriedRules(t *testing.T) {
 			r.label("shop", nil)
 			r.pass(time.Minute)
 			r.object("shop/more", allowAPI)
+		}, tryFirst},
+		"a permission just before a removed label is narrowed, and then deleted": {func(r *rig) {
+			r.command("shop/more", allowWeb)
+			r.pass(5 * time.Second)
+			r.label("shop", nil)
+			r.pass(time.Minute)
+			r.object("shop/more", allowAPI)
+			r.pass(time.Minute)
+			r.object("shop/more", "")
 		}, tryFirst},
 		"a permission just before a removed label is denied later": {func(r *rig) {
 			r.command("shop/more", allowWeb)
