@@ -143,9 +143,8 @@ func (w *Watcher) readmitControllers(ctx context.Context, s *state.State, runnin
 			}
 		}
 		if l := w.lapses[sub]; l != nil {
-			for _, c := range l.causes {
-				stillLacking := c.had &^ protectionOf(s, sub, c.from).active() // in the pods of that time
-				lost |= c.taken & (stillLacking | ^present)
+			for _, c := range l.causes { // what an edit has taken from all pods is lost
+				lost |= c.taken &^ present
 			}
 		}
 		if excused := neverHad &^ lost; excused != 0 {
@@ -184,26 +183,28 @@ func (w *Watcher) partsOfKind(ctx context.Context, s *state.State, r record, x *
 	return had
 }
 
-// forgetMixed drops the further entries of the controllers to whose pods an edit has given a new part, unless their weakest
-// pod is absent.
-func (w *Watcher) forgetMixed(c change, running members) {
+// reviseMixed adds the parts that an edit has given or taken to the further entries, which then no longer excuse their lack.
+// What the edit does to an absent pod is unknown, and a false alert is better than a silent loss.
+func (w *Watcher) reviseMixed(c change, running members) {
 	for sub, workloads := range running {
 		r := w.records[sub]
 		if len(r.Controllers) == 0 {
 			continue
 		}
+
 		before, after := entriesOf(c.before, sub, workloads), entriesOf(c.after, sub, workloads)
+		taken := r.Parts & protectionOf(c.before, sub, workloads).written &^ protectionOf(c.after, sub, workloads).written
 		r.Controllers = maps.Clone(r.Controllers)
 		for name, active := range after {
-			if gained := active &^ before[name] &^ r.Parts; gained != 0 {
-				for _, suffix := range []string{mixedRoles, mixedTemplates} {
-					if r.Controllers[name+suffix].Ended.IsZero() { // the edit may not select a pod that is absent now
-						delete(r.Controllers, name+suffix)
-					}
+			gained := active &^ before[name] &^ r.Parts
+			for _, key := range []string{name + mixedRoles, name + mixedTemplates} {
+				if weaker, isKnown := r.Controllers[key]; isKnown {
+					weaker.Parts |= gained | taken
+					r.Controllers[key] = weaker
 				}
 			}
 		}
-		if len(r.Controllers) < len(w.records[sub].Controllers) {
+		if !maps.EqualFunc(r.Controllers, w.records[sub].Controllers, controllerRecord.equal) {
 			w.put(sub, r)
 		}
 	}

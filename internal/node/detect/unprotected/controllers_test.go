@@ -198,6 +198,12 @@ func TestRolesOfStatefulSet(t *testing.T) {
 		start(r, role, template)
 		r.expect()
 	}
+	gainWithoutArbiter := func(r *rig) {
+		r.end("arbiter")
+		r.pass(10 * time.Second)
+		r.object("shop/all", "podSelector: {matchLabels: {controller-revision-hash: a}}, policyTypes: [Egress]")
+		r.expect()
+	}
 	for name, tt := range map[string]struct {
 		happen func(*rig)
 		want   []string
@@ -224,13 +230,27 @@ func TestRolesOfStatefulSet(t *testing.T) {
 			r.pass(10 * time.Second)
 			r.object("shop/in", "podSelector: {matchLabels: {role: primary}}, policyTypes: [Ingress]")
 		}},
-		"an edit gives a part to the only running role": {happen: func(r *rig) {
-			r.object("shop/out", "")
-			r.expect()
-			r.end("replica arbiter")
+		"the daemon restarts after that edit": {want: []string{lost}, happen: func(r *rig) {
+			r.end("arbiter")
 			r.pass(10 * time.Second)
-			r.object("shop/out", "podSelector: {matchLabels: {role: primary}}, policyTypes: [Egress]")
-			r.pass(10 * time.Second)
+			r.object("shop/in", "podSelector: {matchLabels: {role: primary}}, policyTypes: [Ingress]")
+			r.pass(5 * time.Second)
+			r.stop()
+			r.start()
+		}},
+		"a rollout loses what all have gained during an absence": {want: []string{lost}, happen: func(r *rig) {
+			gainWithoutArbiter(r)
+			r.end("replica")
+			start(r, "replica", "b")
+		}},
+		"that gain is removed during a restart": {want: []string{lost}, happen: func(r *rig) {
+			gainWithoutArbiter(r)
+			r.stop()
+			r.object("shop/all", "")
+			r.start()
+		}},
+		"the weakest returns with that gain": {happen: func(r *rig) {
+			gainWithoutArbiter(r)
 			start(r, "arbiter", "a")
 		}},
 		"the weakest returns during another loss": {happen: func(r *rig) {

@@ -140,7 +140,7 @@ func (w *Watcher) follow(c change) {
 		w.observe(c.before, running, c.at)
 		defer w.observe(c.after, running, c.at)
 	}
-	w.forgetMixed(c, running)
+	w.reviseMixed(c, running)
 
 	for sub, r := range w.records {
 		if r.Parts == 0 || c.namespaces != nil && !slices.Contains(c.namespaces, sub.Namespace) {
@@ -164,7 +164,7 @@ func (w *Watcher) follow(c change) {
 		if c.declared && r.Parts&taken != 0 {
 			w.accept(sub, r.Parts&^taken)
 		} else if l := w.lapseOf(sub); r.Parts&taken != 0 {
-			c.taken, c.from, c.had, w.lastCause = taken, workloads, before.written, c.at
+			c.taken, c.from, w.lastCause = taken, workloads, c.at
 			l.add(c.cause)
 			if l.since.IsZero() && len(running[sub]) > 0 {
 				l.since = c.at

@@ -111,7 +111,6 @@ type cause struct {
 	who   string
 	taken parts                // from the subject of a lapse
 	from  []*identity.Workload // of that subject, with the labels that they had then
-	had   parts                // what the policies gave to all of them
 	edits                      // empty outside the Kubernetes API
 }
 
