@@ -33,10 +33,11 @@ type rewind struct {
 	current *policy.Set
 	values  map[api.PolicyName]string // of the policies and modes that later changes have edited, after that advice
 	pinned  map[api.PolicyName]bool   // one of those edits stays
+	undone  map[api.PolicyName]bool   // the advice reverts one of them
 }
 
 func newRewind(current *policy.Set) rewind {
-	return rewind{current, map[api.PolicyName]string{}, map[api.PolicyName]bool{}}
+	return rewind{current, map[api.PolicyName]string{}, map[api.PolicyName]bool{}, map[api.PolicyName]bool{}}
 }
 
 // policy returns a policy after the advice for the later changes, or nil.
@@ -80,7 +81,7 @@ func (r rewind) revert(e edits) bool {
 		if !r.isRestored(w) && (r.pinned[w.PolicyName] || r.isReplaced(w)) {
 			return false
 		}
-		r.values[w.PolicyName] = w.before
+		r.values[w.PolicyName], r.undone[w.PolicyName] = w.before, true
 	}
 	return true
 }

@@ -85,7 +85,7 @@ func (w *Watcher) undoing(ctx context.Context, l loss) []advice.Advice {
 	list := append(permissions, causes...)
 	key := fmt.Sprint(storedNames(l.findings), list)
 	if _, isKnown := w.reads.untried[key]; !isKnown {
-		w.reads.untried[key] = w.enforcesUntried(l, later.values)
+		w.reads.untried[key] = w.enforcesUntried(l, later)
 	}
 	if w.reads.untried[key] {
 		return nil

@@ -181,10 +181,9 @@ func (w *Watcher) noteUntried(f finding, current *comparison) {
 	}
 }
 
-// enforcesUntried reports whether some undos may block a call that was allowed before a loss. undone has the policies that
-// they edit.
-func (w *Watcher) enforcesUntried(l loss, undone map[api.PolicyName]string) bool {
-	set := setWith(l.state.Policies.Set, undone)
+// enforcesUntried reports whether some undos may block a call that was allowed before a loss.
+func (w *Watcher) enforcesUntried(l loss, undos rewind) bool {
+	set := setWith(l.state.Policies.Set, undos.values)
 	if set == nil {
 		return true
 	}
@@ -194,8 +193,10 @@ func (w *Watcher) enforcesUntried(l loss, undone map[api.PolicyName]string) bool
 	withoutFirstWrites := func(before, latest *policy.Set) *policy.Set {
 		key := [2]*policy.Set{before, latest}
 		if reverted[key] == nil {
-			texts := maps.Clone(undone)
-			maps.DeleteFunc(texts, func(name api.PolicyName, text string) bool { return text != textIn(before, name) })
+			texts := maps.Clone(undos.values)
+			maps.DeleteFunc(texts, func(name api.PolicyName, text string) bool {
+				return text != textIn(before, name)
+			})
 			reverted[key] = cmp.Or(setWith(latest, texts), latest)
 		}
 		return reverted[key]

@@ -242,6 +242,15 @@ func TestAdviceEnforcesNoUntriedRules(t *testing.T) {
 			r.pass(time.Minute)
 			r.object("shop/more", "")
 		}, tryFirst},
+		"a tool reverts the permission just before a removed label": {func(r *rig) {
+			r.object("shop/more", allowAPI)
+			r.expect()
+			r.command("shop/more", allowWeb)
+			r.pass(5 * time.Second)
+			r.label("shop", nil)
+			r.pass(time.Minute)
+			r.object("shop/more", allowAPI)
+		}, tryFirst},
 		"a permission just before a removed label is denied later": {func(r *rig) {
 			r.command("shop/more", allowWeb)
 			r.pass(10 * time.Second)
