@@ -142,11 +142,7 @@ func (w *Watcher) readmitControllers(ctx context.Context, s *state.State, runnin
 				neverHad, lost = neverHad|lacking&^had, lost|lacking&had
 			}
 		}
-		if l := w.lapses[sub]; l != nil {
-			for _, c := range l.causes { // what an edit has taken from all pods is lost
-				lost |= c.taken &^ present
-			}
-		}
+		lost |= r.inexcusable(s, sub, workloads[0], w.env.Now())
 		if excused := neverHad &^ lost; excused != 0 {
 			r.Parts, r.Missing = r.Parts&^excused, r.Missing&^excused
 			w.put(sub, r)
@@ -168,9 +164,8 @@ func (w *Watcher) partsOfKind(ctx context.Context, s *state.State, r record, x *
 			continue
 		}
 
-		// A pod that ran all along can take the weaker role only while another one has the stricter role. A reported loss
-		// stays one.
-		excused := had &^ weaker.Parts &^ r.Missing
+		// A pod that ran all along can take the weaker role only while another one has the stricter role.
+		excused := had &^ weaker.Parts
 		if x.Since.Before(weaker.Ended) || r.Alert.Kind == kindLost {
 			excused &= present
 		}
@@ -181,33 +176,6 @@ func (w *Watcher) partsOfKind(ctx context.Context, s *state.State, r record, x *
 		}
 	}
 	return had
-}
-
-// reviseMixed adds the parts that an edit has given or taken to the further entries, which then no longer excuse their lack.
-// What the edit does to an absent pod is unknown, and a false alert is better than a silent loss.
-func (w *Watcher) reviseMixed(c change, running members) {
-	for sub, workloads := range running {
-		r := w.records[sub]
-		if len(r.Controllers) == 0 {
-			continue
-		}
-
-		before, after := entriesOf(c.before, sub, workloads), entriesOf(c.after, sub, workloads)
-		taken := r.Parts & protectionOf(c.before, sub, workloads).written &^ protectionOf(c.after, sub, workloads).written
-		r.Controllers = maps.Clone(r.Controllers)
-		for name, active := range after {
-			gained := active &^ before[name] &^ r.Parts
-			for _, key := range []string{name + mixedRoles, name + mixedTemplates} {
-				if weaker, isKnown := r.Controllers[key]; isKnown {
-					weaker.Parts |= gained | taken
-					r.Controllers[key] = weaker
-				}
-			}
-		}
-		if !maps.EqualFunc(r.Controllers, w.records[sub].Controllers, controllerRecord.equal) {
-			w.put(sub, r)
-		}
-	}
 }
 
 // awaitsExpiry reports whether a record has an entry for roles that a later check may have to replace.

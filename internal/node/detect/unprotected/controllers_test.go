@@ -185,6 +185,7 @@ func TestMixedPodsExcuseNoOtherLoss(t *testing.T) {
 
 func TestRolesOfStatefulSet(t *testing.T) {
 	const lost = "shop/web lost"
+	const withoutArbiter = "podSelector: {matchExpressions: [{key: role, operator: In, values: [primary, replica]}]}, policyTypes: [Ingress]"
 	start := func(r *rig, role, template string) {
 		r.runWeb(role, "stable", identity.ByOwner, labeled("role", role), func(w *identity.Workload) {
 			delete(w.Labels, "pod-template-hash")
@@ -253,6 +254,39 @@ func TestRolesOfStatefulSet(t *testing.T) {
 			gainWithoutArbiter(r)
 			start(r, "arbiter", "a")
 		}},
+		"an edit gives a part to the only running role": {happen: func(r *rig) {
+			r.object("shop/out", "")
+			r.expect()
+			r.end("replica arbiter")
+			r.pass(10 * time.Second)
+			r.object("shop/out", "podSelector: {matchLabels: {role: primary}}, policyTypes: [Egress]")
+			r.pass(10 * time.Second)
+			start(r, "arbiter", "a")
+		}},
+		"an edit takes a part from an absent role": {want: []string{lost}, happen: func(r *rig) {
+			r.end("replica arbiter")
+			r.pass(10 * time.Second)
+			r.object("shop/in", "podSelector: {matchLabels: {role: primary}}, policyTypes: [Ingress]")
+			r.pass(10 * time.Second)
+			start(r, "replica", "a")
+		}},
+		"a policy returns after the weakest": {happen: func(r *rig) {
+			r.end("arbiter")
+			r.pass(10 * time.Second)
+			r.object("shop/in", "")
+			r.expect(lost)
+			start(r, "arbiter", "a")
+			r.object("shop/renamed", withoutArbiter)
+		}},
+		"commands lower and restore the mode during an absence": {happen: func(r *rig) {
+			r.end("arbiter")
+			for _, mode := range []string{"alert", "enforce"} {
+				r.pass(10 * time.Second)
+				r.apply(api.ApplyRequest{Mode: mode, Services: []string{"shop/web"}})
+			}
+			r.pass(10 * time.Second)
+			start(r, "arbiter", "a")
+		}},
 		"the weakest returns during another loss": {happen: func(r *rig) {
 			r.end("arbiter")
 			r.pass(10 * time.Second)
@@ -283,7 +317,7 @@ func TestRolesOfStatefulSet(t *testing.T) {
 			for _, role := range []string{"primary", "replica", "arbiter"} {
 				start(r, role, "a")
 			}
-			r.object("shop/in", "podSelector: {matchExpressions: [{key: role, operator: In, values: [primary, replica]}]}, policyTypes: [Ingress]")
+			r.object("shop/in", withoutArbiter)
 			r.object("shop/out", "podSelector: {matchLabels: {role: primary}}, policyTypes: [Egress]")
 			r.label("shop", enforce)
 			r.expect()

@@ -140,6 +140,7 @@ type record struct {
 	Labels identity.Labels `json:"labels,omitempty"` // that its pods had in common; only in Kubernetes
 
 	Controllers map[string]controllerRecord `json:"controllers,omitempty"` // by name; only if their protection differs
+	Pods        []podRecord                 `json:"pods,omitempty"`        // the recent ones; only with Controllers
 
 	// Untried is set during a loss if the policies may allow less than those that were last enforced.
 	Untried bool `json:"untried,omitempty"`
@@ -163,6 +164,7 @@ var recordRules = ledger.Rules[record]{
 		if len(b.Controllers) > maxControllers {
 			b.Controllers = nil
 		}
+		b.Pods = limitedPods(b.Pods)
 		return slices.MaxFunc([]record{a, b}, func(x, y record) int {
 			return cmp.Or(cmp.Compare(x.Version, y.Version), cmp.Compare(x.Parts, y.Parts), y.Written.Compare(x.Written),
 				cmp.Compare(len(x.Labels), len(y.Labels)), cmp.Compare(fmt.Sprint(x), fmt.Sprint(y)))

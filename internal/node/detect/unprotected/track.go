@@ -140,7 +140,6 @@ func (w *Watcher) follow(c change) {
 		w.observe(c.before, running, c.at)
 		defer w.observe(c.after, running, c.at)
 	}
-	w.reviseMixed(c, running)
 
 	for sub, r := range w.records {
 		if r.Parts == 0 || c.namespaces != nil && !slices.Contains(c.namespaces, sub.Namespace) {
@@ -222,6 +221,7 @@ func (w *Watcher) observe(s *state.State, running members, now time.Time) {
 		case known && active != 0 && w.onlyStraysEnforce(s, sub, workloads):
 		default:
 			r.Controllers = r.updatedControllers(s, sub, workloads, now)
+			r.Pods = r.updatedPods(s, sub, workloads, now)
 			w.raise(sub, w.describe(s, workloads, r, active), now)
 		}
 	}
@@ -229,6 +229,7 @@ func (w *Watcher) observe(s *state.State, running members, now time.Time) {
 	for _, sub := range fresh {
 		r := record{Since: now, Stray: allEnforced[scopeOf(s, sub)] && !w.isOpenElsewhere(s, sub)}
 		r.Controllers = r.updatedControllers(s, sub, running[sub], now)
+		r.Pods = r.updatedPods(s, sub, running[sub], now)
 		w.put(sub, r)
 	}
 	for _, o := range s.Ordered.List() {
@@ -281,7 +282,8 @@ func (w *Watcher) raise(sub subject, r record, now time.Time) {
 	}
 	isSame := r.Parts == old.Parts && r.ModeFrom == old.ModeFrom && r.Stray == old.Stray && r.Until.Equal(old.Until) &&
 		r.Missing == old.Missing && r.Untried == old.Untried && slices.Equal(r.Policies, old.Policies)
-	hasSameWorkloads := maps.Equal(r.Labels, old.Labels) && maps.EqualFunc(r.Controllers, old.Controllers, controllerRecord.equal)
+	hasSameWorkloads := maps.Equal(r.Labels, old.Labels) && maps.EqualFunc(r.Controllers, old.Controllers, controllerRecord.equal) &&
+		slices.EqualFunc(r.Pods, old.Pods, podRecord.equal)
 	if !known || !isSame || recovers {
 		r.Since = now
 	} else if now.Before(old.Written.Add(renewEvery)) && hasSameWorkloads {
