@@ -195,7 +195,7 @@ func (w *Watcher) enforcesUntried(l loss, undos rewind) bool {
 		if reverted[key] == nil {
 			texts := maps.Clone(undos.values)
 			maps.DeleteFunc(texts, func(name api.PolicyName, text string) bool {
-				return text != textIn(before, name)
+				return !undos.undone[name] || text != textIn(before, name)
 			})
 			reverted[key] = cmp.Or(setWith(latest, texts), latest)
 		}
