@@ -50,8 +50,8 @@ func controllerName(x *identity.Workload) string {
 }
 
 // templateOf identifies the version of the template from which a pod was created.
-func templateOf(x *identity.Workload) string {
-	return cmp.Or(x.Labels["pod-template-hash"], x.Labels[argoTemplateLabel], x.Labels["controller-revision-hash"])
+func templateOf(l identity.Labels) string {
+	return cmp.Or(l["pod-template-hash"], l[argoTemplateLabel], l["controller-revision-hash"])
 }
 
 // entriesOf returns the active parts of some workloads for each entry of a record.
@@ -66,7 +66,7 @@ func entriesOf(s *state.State, sub subject, workloads []*identity.Workload) map[
 		}
 		entries[name] = weakest & active
 
-		template := [2]string{name, templateOf(x)}
+		template := [2]string{name, templateOf(x.Labels)}
 		if other, isKnown := byTemplate[template]; isKnown && other != active {
 			mixed[name] = mixedRoles
 		} else if weakest != active {

@@ -287,6 +287,34 @@ func TestRolesOfStatefulSet(t *testing.T) {
 			r.pass(10 * time.Second)
 			start(r, "arbiter", "a")
 		}},
+		"the loss of an absent role outlasts its record": {want: []string{lost}, happen: func(r *rig) {
+			r.end("replica")
+			r.pass(time.Minute)
+			r.end("arbiter")
+			r.pass(10 * time.Second)
+			r.object("shop/in", "podSelector: {matchLabels: {role: primary}}, policyTypes: [Ingress]")
+			start(r, "replica", "a")
+			r.pass(10 * time.Minute)
+		}},
+		"a rollback loses what an edit has given after the rollout": {want: []string{lost}, happen: func(r *rig) {
+			for _, role := range []string{"arbiter", "replica", "primary"} {
+				r.end(role)
+				start(r, role, "b")
+				r.pass(10 * time.Second)
+			}
+			r.object("shop/all", "podSelector: {matchLabels: {controller-revision-hash: b}}, policyTypes: [Ingress]")
+			r.expect()
+			r.end("arbiter")
+			start(r, "arbiter", "a")
+		}},
+		"an acknowledged loss, and a restart much later": {happen: func(r *rig) {
+			r.object("shop/in", webIngress)
+			r.pass(10 * time.Minute)
+			r.object("shop/in", withoutArbiter)
+			r.ack(r.expect(lost).ID)
+			r.pass(30 * time.Minute)
+			replace(r, "arbiter", "a")
+		}},
 		"the weakest returns during another loss": {happen: func(r *rig) {
 			r.end("arbiter")
 			r.pass(10 * time.Second)

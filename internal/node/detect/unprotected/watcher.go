@@ -232,13 +232,15 @@ func (w *Watcher) Check(ctx context.Context) {
 	w.readmitControllers(ctx, s, running)
 	w.catchUp(s, running)
 	w.observe(s, running, w.env.Now())
+	observed := w.version
 	listed := w.hooks.Alerts(alert.Unprotected)
 	w.acceptAcknowledged(s, running, listed)
 	found, waiting := w.findings(ctx, s, running)
 	w.edits.store(s.Policies.Set, w.records, w.env.Now())
 	isOpen := w.report(ctx, s, found, listed)
 	w.settled = nil
-	if !waiting && !isOpen && !w.awaitsExpiry() {
+	isObserved := w.version == observed // a record that was lowered since then has outdated controllers
+	if isObserved && !waiting && !isOpen && !w.awaitsExpiry() {
 		w.settled = s
 	}
 }
