@@ -33,7 +33,7 @@ type rewind struct {
 	current *policy.Set
 	values  map[api.PolicyName]string // of the policies and modes that later changes have edited, after that advice
 	pinned  map[api.PolicyName]bool   // one of those edits stays
-	undone  map[api.PolicyName]bool   // the advice reverts one of them
+	undone  map[api.PolicyName]bool   // the advice reverts the oldest of them
 }
 
 func newRewind(current *policy.Set) rewind {
@@ -71,7 +71,7 @@ func (r rewind) keep(e edits) {
 		if _, edited := r.values[w.PolicyName]; !edited {
 			r.values[w.PolicyName] = cmp.Or(w.mode, textIn(r.current, w.PolicyName))
 		}
-		r.pinned[w.PolicyName] = true
+		r.pinned[w.PolicyName], r.undone[w.PolicyName] = true, false
 	}
 }
 

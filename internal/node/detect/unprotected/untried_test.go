@@ -309,6 +309,15 @@ func TestAdviceEnforcesNoUntriedRules(t *testing.T) {
 			r.pass(10 * time.Second)
 			r.label("shop", alert)
 		}, tryFirst},
+		"a tool reverts a recent permission, and later deletes that policy": {func(r *rig) {
+			r.command("shop/allow", allowWeb)
+			r.pass(5 * time.Second)
+			r.label("shop", nil)
+			r.pass(time.Minute)
+			r.object("shop/allow", allowAPI)
+			r.pass(time.Minute)
+			r.object("shop/allow", "")
+		}, tryFirst},
 		"a restart ends the undo": {func(r *rig) {
 			r.label("shop", nil)
 			r.object("shop/allow", "")
