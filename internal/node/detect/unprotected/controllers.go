@@ -142,7 +142,7 @@ func (w *Watcher) readmitControllers(ctx context.Context, s *state.State, runnin
 				neverHad, lost = neverHad|lacking&^had, lost|lacking&had
 			}
 		}
-		lost |= r.inexcusable(s, sub, workloads[0], w.env.Now())
+		lost |= r.inexcusable(s, sub, workloads, w.env.Now())
 		if excused := neverHad &^ lost; excused != 0 {
 			r.Parts, r.Missing = r.Parts&^excused, r.Missing&^excused
 			w.put(sub, r)

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -79,6 +80,16 @@ func TestStricterCanaryRunsAlone(t *testing.T) {
 			r.runWeb("next", "stable", identity.ByOwner, labeled("track", "canary"))
 			r.pass(10 * time.Second)
 			r.runWeb("last", "stable", identity.ByOwner)
+		}},
+		"a second canary has replaced the first": {then: func(r *rig) {
+			r.object("shop/green", "podSelector: {matchLabels: {track: green}}, policyTypes: [Egress]")
+			r.runWeb("green", "green", identity.ByOwner)
+			r.pass(10 * time.Second)
+			r.end("canary")
+			r.pass(10 * time.Second)
+			r.object("shop/canary", "")
+			r.pass(10 * time.Second)
+			stableReturns(r)
 		}},
 		"the canary had taken over":   {alone: time.Hour, then: stableReturns, want: []string{lost}},
 		"its policy is deleted early": {alone: time.Minute, then: func(r *rig) { r.object("shop/canary", "") }, want: []string{lost}},
@@ -306,6 +317,29 @@ func TestRolesOfStatefulSet(t *testing.T) {
 			r.expect()
 			r.end("arbiter")
 			start(r, "arbiter", "a")
+		}},
+		"a rollback loses what the rollout has brought": {want: []string{lost}, happen: func(r *rig) {
+			r.object("shop/all", "podSelector: {matchLabels: {controller-revision-hash: b}}, policyTypes: [Egress]")
+			for _, template := range []string{"b", "a"} {
+				for _, role := range []string{"arbiter", "replica", "primary"} {
+					r.end(role)
+					r.pass(10 * time.Second)
+					start(r, role, template)
+					r.pass(10 * time.Second)
+				}
+			}
+		}},
+		"an edit excludes a running pod by its name": {want: []string{lost}, happen: func(r *rig) {
+			r.end("arbiter")
+			r.pass(10 * time.Second)
+			r.object("shop/in", strings.Replace(withoutArbiter, "[{", "[{key: statefulset.kubernetes.io/pod-name, operator: NotIn, values: [web-1]}, {", 1))
+		}},
+		"a command takes a part from an absent role": {happen: func(r *rig) {
+			r.end("replica arbiter")
+			r.pass(10 * time.Second)
+			r.command("shop/in", "podSelector: {matchLabels: {role: primary}}, policyTypes: [Ingress]")
+			r.pass(10 * time.Second)
+			start(r, "replica", "a")
 		}},
 		"an acknowledged loss, and a restart much later": {happen: func(r *rig) {
 			r.object("shop/in", webIngress)

@@ -19,6 +19,8 @@ import (
 // maxPodBytes limits the labels of all recent pods in a record.
 const maxPodBytes = 16 << 10
 
+const podNameLabel = "statefulset.kubernetes.io/pod-name"
+
 // podRecord is the last known protection of the pods with the same labels.
 type podRecord struct {
 	controllerRecord
@@ -27,15 +29,9 @@ type podRecord struct {
 	Account    string          `json:"account,omitempty"`
 }
 
-// podRecordOf omits the ordinal of a pod unless its protection depends on that, so that replicas share a record.
 func podRecordOf(s *state.State, sub subject, x *identity.Workload) podRecord {
-	p := podRecord{Controller: controllerName(x), Labels: maps.Clone(x.Labels), Account: x.ServiceAccount.String()}
+	p := podRecord{Controller: controllerName(x), Labels: x.Labels, Account: x.ServiceAccount.String()}
 	p.Parts = protectionOf(s, sub, []*identity.Workload{x}).active()
-	delete(p.Labels, "statefulset.kubernetes.io/pod-name")
-	delete(p.Labels, "apps.kubernetes.io/pod-index")
-	if p.activeIn(s, sub, x) != p.Parts {
-		p.Labels = x.Labels
-	}
 	return p
 }
 
@@ -46,10 +42,16 @@ func (p podRecord) activeIn(s *state.State, sub subject, x *identity.Workload) p
 	return protectionOf(s, sub, []*identity.Workload{&pod}).active()
 }
 
-// isRolledOut reports whether a rollout has replaced such pods by others with the same protection, so that they do not return.
+// isRolledOut reports whether a rollout has replaced such pods, so that they do not return. The successor has the same name in
+// a StatefulSet, and the same protection elsewhere.
 func (p podRecord) isRolledOut(running []podRecord) bool {
 	hasTemplate := func(other podRecord) bool { return templateOf(other.Labels) == templateOf(p.Labels) }
-	isSuccessor := func(other podRecord) bool { return other.Controller == p.Controller && other.Parts == p.Parts }
+	isSuccessor := func(other podRecord) bool {
+		if name := p.Labels[podNameLabel]; name != "" {
+			return other.Labels[podNameLabel] == name
+		}
+		return other.Controller == p.Controller && other.Parts == p.Parts
+	}
 	return !slices.ContainsFunc(running, hasTemplate) && slices.ContainsFunc(running, isSuccessor)
 }
 
@@ -103,9 +105,9 @@ func limitedPods(pods []podRecord) []podRecord {
 	return pods
 }
 
-// inexcusable returns the parts whose lack the return of a weaker pod does not explain: those that an edit has taken from any
-// recent pod, and those that all of them would have now. x is a running pod of the service.
-func (r record) inexcusable(s *state.State, sub subject, x *identity.Workload, now time.Time) parts {
+// inexcusable returns the parts whose lack the return of a weaker pod does not explain: those that an edit has taken from a
+// recent pod of a running controller, and those that all recent pods would have now.
+func (r record) inexcusable(s *state.State, sub subject, workloads []*identity.Workload, now time.Time) parts {
 	if len(r.Pods) == 0 {
 		return 0
 	}
@@ -113,11 +115,15 @@ func (r record) inexcusable(s *state.State, sub subject, x *identity.Workload, n
 	var taken parts
 	common := r.Parts
 	for _, p := range r.Pods {
-		active := p.activeIn(s, sub, x)
+		active := p.activeIn(s, sub, workloads[0])
+		lacking := p.Parts &^ active
 		if p.isExpired(now) { // a reported loss stays one
-			taken |= p.Parts &^ active & r.Missing
+			lacking &= r.Missing
 		} else {
-			taken, common = taken|p.Parts&^active, common&active
+			common &= active
+		}
+		if slices.ContainsFunc(workloads, func(x *identity.Workload) bool { return controllerName(x) == p.Controller }) {
+			taken |= lacking
 		}
 	}
 	return taken | common

@@ -40,10 +40,11 @@ func commonLabels(workloads []*identity.Workload) identity.Labels {
 	return common
 }
 
-// labeled returns a pod with the recorded labels instead of its own, if there are any.
+// labeled returns a pod with the recorded labels instead of its own, if there are any, and no recent pod had its own.
 func (r record) labeled(x *identity.Workload) *identity.Workload {
 	then := *x
-	if len(r.Labels) > 0 {
+	isRecent := slices.ContainsFunc(r.Pods, func(p podRecord) bool { return maps.Equal(p.Labels, x.Labels) })
+	if len(r.Labels) > 0 && !isRecent {
 		then.Labels = identity.Labels(labels.Merge(labels.Set(x.Labels), labels.Set(r.Labels)))
 		maps.DeleteFunc(then.Labels, func(key, _ string) bool {
 			_, had := r.Labels[key]
@@ -222,7 +223,7 @@ func (l relabeler) command(ctx context.Context, x *identity.Workload, patch labe
 		case !selects(&c.Selector, template): // a selector is immutable
 			return ""
 		case maps.Equal(template, c.Labels): // only the pod was changed
-		case c.Rolls:
+		case c.Rolls && !l.isSetPerPod(x, c, patch):
 			text, _ := json.Marshal(patch) // it has only strings
 			body := fmt.Sprintf(`{"spec":{"template":{"metadata":{"labels":%s}}}}`, text)
 			return fmt.Sprintf("%s patch %s %s --type=merge -p %s", kubectl, c.Kind, quote.Shell(c.Name), quote.Shell(body))
@@ -240,6 +241,23 @@ func (l relabeler) command(ctx context.Context, x *identity.Workload, patch labe
 		words = append(words, quote.Shell(word))
 	}
 	return strings.Join(words, " ")
+}
+
+// isSetPerPod reports whether a patch would change a label of the template that its pods do not take from there. An operator
+// sets a role in that way, and the template would give one role to all pods.
+func (l relabeler) isSetPerPod(x *identity.Workload, c state.Controller, patch labelPatch) bool {
+	patched := patch.applyTo(c.Labels)
+	for _, other := range l.state.View.In(x.Namespace) {
+		if !selects(&c.Selector, other.Labels) || templateOf(other.Labels) != templateOf(x.Labels) {
+			continue
+		}
+		for key := range patch {
+			if patched[key] != c.Labels[key] && other.Labels[key] != c.Labels[key] {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // controllerOf finds the controller that has created a pod, by its name. Selectors can overlap, and a changed pod may match

@@ -307,6 +307,33 @@ func TestLabelThatDiffersBetweenPodsStays(t *testing.T) {
 	r.expect("label pod shop-db-1 --overwrite app=db;")
 }
 
+// An operator sets the role of each pod. In the template, it would make every pod the primary.
+func TestRoleIsNotWrittenToTemplate(t *testing.T) {
+	addReplica := func(r *rig, role string) {
+		replica := *r.db()
+		replica.ID, replica.Name, replica.Addrs = "shop/replica", "shop-db-2", nil
+		replica.Labels = patched(replica.Labels, identity.Labels{"role": role})
+		r.Index.Upsert(replica)
+	}
+	for name, happen := range map[string]func(*rig){
+		"a replica starts":         func(r *rig) { addReplica(r, "replica") },
+		"it starts without a role": func(r *rig) { addReplica(r, "") },
+		"the primary is demoted":   func(r *rig) { r.setLabels(patched(r.db().Labels, identity.Labels{"role": "replica"})) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newDeployment(t)
+			r.setLabels(patched(r.db().Labels, identity.Labels{"role": "primary"}))
+			r.object("shop/primary", "podSelector: {matchLabels: {role: primary}}, policyTypes: [Egress]")
+			r.expect()
+
+			happen(r)
+			if a := r.expect("shop/db lost the isolation of egress"); strings.Contains(a.Advice, "kubectl") {
+				t.Errorf("got %q, want no labels", a.Advice)
+			}
+		})
+	}
+}
+
 func TestManyLabelsDoNotCostTheRecord(t *testing.T) {
 	r := newDeployment(t)
 	many := identity.Labels{}
