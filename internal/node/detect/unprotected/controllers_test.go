@@ -81,6 +81,14 @@ func TestStricterCanaryRunsAlone(t *testing.T) {
 			r.pass(10 * time.Second)
 			r.runWeb("last", "stable", identity.ByOwner)
 		}},
+		"the canary restarts during its loss": {alone: 10 * time.Second, want: []string{lost}, then: func(r *rig) {
+			r.object("shop/canary", "")
+			r.expect(lost)
+			stableReturns(r)
+			r.end("canary")
+			r.pass(10 * time.Second)
+			r.runWeb("first", "canary", identity.ByOwner)
+		}},
 		"a second canary has replaced the first": {then: func(r *rig) {
 			r.object("shop/green", "podSelector: {matchLabels: {track: green}}, policyTypes: [Egress]")
 			r.runWeb("green", "green", identity.ByOwner)
@@ -197,13 +205,14 @@ func TestMixedPodsExcuseNoOtherLoss(t *testing.T) {
 func TestRolesOfStatefulSet(t *testing.T) {
 	const lost = "shop/web lost"
 	const withoutArbiter = "podSelector: {matchExpressions: [{key: role, operator: In, values: [primary, replica]}]}, policyTypes: [Ingress]"
-	start := func(r *rig, role, template string) {
-		r.runWeb(role, "stable", identity.ByOwner, labeled("role", role), func(w *identity.Workload) {
+	startAs := func(r *rig, firstRole, role, template string) {
+		r.runWeb(firstRole, "stable", identity.ByOwner, labeled("role", role), func(w *identity.Workload) {
 			delete(w.Labels, "pod-template-hash")
-			w.Name = fmt.Sprint("web-", slices.Index([]string{"primary", "replica", "arbiter"}, role))
+			w.Name = fmt.Sprint("web-", slices.Index([]string{"primary", "replica", "arbiter"}, firstRole))
 			w.Labels["statefulset.kubernetes.io/pod-name"], w.Labels["controller-revision-hash"] = w.Name, template
 		})
 	}
+	start := func(r *rig, role, template string) { startAs(r, role, role, template) }
 	replace := func(r *rig, role, template string) {
 		r.end(role)
 		r.pass(10 * time.Second)
@@ -334,12 +343,12 @@ func TestRolesOfStatefulSet(t *testing.T) {
 			r.pass(10 * time.Second)
 			r.object("shop/in", strings.Replace(withoutArbiter, "[{", "[{key: statefulset.kubernetes.io/pod-name, operator: NotIn, values: [web-1]}, {", 1))
 		}},
-		"a command takes a part from an absent role": {happen: func(r *rig) {
-			r.end("replica arbiter")
-			r.pass(10 * time.Second)
-			r.command("shop/in", "podSelector: {matchLabels: {role: primary}}, policyTypes: [Ingress]")
-			r.pass(10 * time.Second)
-			start(r, "replica", "a")
+		"the roles move to other pods in a rollout": {happen: func(r *rig) {
+			r.end("primary replica arbiter")
+			r.pass(20 * time.Second)
+			startAs(r, "arbiter", "primary", "b")
+			r.pass(20 * time.Second)
+			startAs(r, "primary", "arbiter", "b")
 		}},
 		"an acknowledged loss, and a restart much later": {happen: func(r *rig) {
 			r.object("shop/in", webIngress)

@@ -44,15 +44,20 @@ func (p podRecord) activeIn(s *state.State, sub subject, x *identity.Workload) p
 
 // isRolledOut reports whether a rollout has replaced such pods, so that they do not return. The successor has the same name in
 // a StatefulSet, and the same protection elsewhere.
-func (p podRecord) isRolledOut(running []podRecord) bool {
+func (p podRecord) isRolledOut(recent, running []podRecord) bool {
 	hasTemplate := func(other podRecord) bool { return templateOf(other.Labels) == templateOf(p.Labels) }
-	isSuccessor := func(other podRecord) bool {
-		if name := p.Labels[podNameLabel]; name != "" {
-			return other.Labels[podNameLabel] == name
-		}
-		return other.Controller == p.Controller && other.Parts == p.Parts
+	if slices.ContainsFunc(running, hasTemplate) {
+		return false
 	}
-	return !slices.ContainsFunc(running, hasTemplate) && slices.ContainsFunc(running, isSuccessor)
+	if p.Labels[podNameLabel] == "" {
+		return slices.ContainsFunc(running, func(other podRecord) bool { return other.Controller == p.Controller && other.Parts == p.Parts })
+	}
+
+	// Roles can move between names, so all pods of the template need their successors.
+	return !slices.ContainsFunc(recent, func(old podRecord) bool {
+		hasName := func(other podRecord) bool { return other.Labels[podNameLabel] == old.Labels[podNameLabel] }
+		return hasTemplate(old) && !slices.ContainsFunc(running, hasName)
+	})
 }
 
 func (p podRecord) hasLabelsOf(other podRecord) bool {
@@ -85,7 +90,7 @@ func (r record) updatedPods(s *state.State, sub subject, workloads []*identity.W
 	pods := slices.Clone(running)
 	for _, p := range r.Pods {
 		p.Ended = cmp.Or(p.Ended, now.UTC())
-		mayReturn := !p.isExpired(now) && !p.isRolledOut(running)
+		mayReturn := !p.isExpired(now) && !p.isRolledOut(r.Pods, running)
 		if mayReturn && !slices.ContainsFunc(running, p.hasLabelsOf) {
 			pods = append(pods, p)
 		}
@@ -106,7 +111,7 @@ func limitedPods(pods []podRecord) []podRecord {
 }
 
 // inexcusable returns the parts whose lack the return of a weaker pod does not explain: those that an edit has taken from a
-// recent pod of a running controller, and those that all recent pods would have now.
+// recent pod of a running controller, and those that all recent pods would have now. A reported loss stays one.
 func (r record) inexcusable(s *state.State, sub subject, workloads []*identity.Workload, now time.Time) parts {
 	if len(r.Pods) == 0 {
 		return 0
@@ -116,15 +121,16 @@ func (r record) inexcusable(s *state.State, sub subject, workloads []*identity.W
 	common := r.Parts
 	for _, p := range r.Pods {
 		active := p.activeIn(s, sub, workloads[0])
-		lacking := p.Parts &^ active
-		if p.isExpired(now) { // a reported loss stays one
-			lacking &= r.Missing
-		} else {
+		if !p.isExpired(now) {
 			common &= active
 		}
-		if slices.ContainsFunc(workloads, func(x *identity.Workload) bool { return controllerName(x) == p.Controller }) {
-			taken |= lacking
+
+		lacking := p.Parts &^ active
+		isRunning := slices.ContainsFunc(workloads, func(x *identity.Workload) bool { return controllerName(x) == p.Controller })
+		if p.isExpired(now) || !isRunning {
+			lacking &= r.Missing
 		}
+		taken |= lacking
 	}
 	return taken | common
 }

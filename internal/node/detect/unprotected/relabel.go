@@ -40,11 +40,10 @@ func commonLabels(workloads []*identity.Workload) identity.Labels {
 	return common
 }
 
-// labeled returns a pod with the recorded labels instead of its own, if there are any, and no recent pod had its own.
+// labeled returns a pod with the recorded labels instead of its own, if there are any.
 func (r record) labeled(x *identity.Workload) *identity.Workload {
 	then := *x
-	isRecent := slices.ContainsFunc(r.Pods, func(p podRecord) bool { return maps.Equal(p.Labels, x.Labels) })
-	if len(r.Labels) > 0 && !isRecent {
+	if len(r.Labels) > 0 {
 		then.Labels = identity.Labels(labels.Merge(labels.Set(x.Labels), labels.Set(r.Labels)))
 		maps.DeleteFunc(then.Labels, func(key, _ string) bool {
 			_, had := r.Labels[key]

@@ -357,6 +357,21 @@ func TestLabelsAreNotRestoredForUntriedRules(t *testing.T) {
 			r.apply(api.ApplyRequest{Do: api.DoLift})
 		},
 		"after the loss": func(r *rig) { mislabel(r); r.expect("kubectl -n shop patch"); isolate(r) },
+		"after a rollback to the labels of a recent pod": func(r *rig) {
+			first := *r.db()
+			r.object("shop/out", "podSelector: {matchLabels: {version: '2'}}, policyTypes: [Egress], egress: [{ports: [{port: 80}]}]")
+			r.rollOut(identity.Labels{"version": "2"})
+			first.ID, first.Name, first.Addrs = "shop/old", "shop-db-2", nil
+			r.Index.Upsert(first)
+			r.expect()
+			r.end("shop/old")
+			r.expect()
+
+			r.controllers[0].Labels["version"] = "1"
+			r.setLabels(first.Labels)
+			r.expect("kubectl -n shop patch")
+			r.object("shop/out", "podSelector: {matchLabels: {version: '2'}}, policyTypes: [Egress]")
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := newDeployment(t)
