@@ -24,7 +24,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-node@49933ea5288caeca8642d1e84afbd3f7d6820020 # v4.4.0
         with:
-          node-version: 22
+          node-version: 26
       - name: Build the site and check its links
         env:
           # Pages serves a project at /NAME/. With a domain of its own, set the repository's variable SITE_BASE to /.

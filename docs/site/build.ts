@@ -2,8 +2,8 @@
 import { cpSync, readdirSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { build, resolveConfig } from 'vitepress'
-import { brokenLinks } from './links'
-import { base, checkout, isPage, sourceURL } from './manual'
+import { brokenLinks } from './links.ts'
+import { base, checkout, isPage, sourceURL } from './manual.ts'
 
 /** Copies the pages and their images below this folder, because Vite looks for node_modules above each page. */
 function copyPages(to: string): void {

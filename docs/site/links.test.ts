@@ -3,7 +3,7 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { test } from 'node:test'
-import { brokenLinks } from './links'
+import { brokenLinks } from './links.ts'
 
 const sourceURL = 'https://git.example/blob/main/'
 

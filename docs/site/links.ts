@@ -2,7 +2,7 @@
 import { readdirSync, readFileSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { parse, type DefaultTreeAdapterTypes as HTML } from 'parse5'
-import { anchorOf } from './manual'
+import { anchorOf } from './manual.ts'
 
 export interface Site {
   /** The folder of the built site. */

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { sidebarOf, siteLink, sourceURL } from './manual'
+import { sidebarOf, siteLink, sourceURL } from './manual.ts'
 
 test('a link leads to a page of the site, or else to the repository', () => {
   for (const [link, want] of [

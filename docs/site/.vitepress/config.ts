@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { defineConfig, type MarkdownEnv, type MarkdownRenderer } from 'vitepress'
-import { anchorOf, base, checkout, repository, sidebarOf, siteLink } from '../manual'
+import { anchorOf, base, checkout, repository, sidebarOf, siteLink } from '../manual.ts'
 
 /** Adapts pages that are written for GitHub. */
 function fromGitHub(md: MarkdownRenderer): void {
