@@ -12,9 +12,9 @@ export GOFLAGS += -gcflags=all=-dwarf=false
 BIN        := $(CURDIR)/bin
 PROGRAMS   := bulkhead bulkheadd bulkhead-cni bulkhead-lab
 export GOTESTSUM := gotest.tools/gotestsum@v1.13.0
-STATICCHECK := honnef.co/go/tools/cmd/staticcheck@v0.7.0
-DEADCODE   := golang.org/x/tools/cmd/deadcode@v0.48.0
-EXHAUSTIVE := github.com/nishanths/exhaustive/cmd/exhaustive@v0.13.0
+STATICCHECK := honnef.co/go/tools/cmd/staticcheck@v0.8.2
+DEADCODE   := golang.org/x/tools/cmd/deadcode@v0.54.0
+EXHAUSTIVE := github.com/nishanths/exhaustive/cmd/exhaustive@v0.18.0
 # All build tags, so that the tests of the long evaluations are linted too.
 LINT_TAGS  := grpcnotrace,clickhouse,compose,docker,e2e,faults,man,nomad,nri,resolvers,rollback,stories,threenodes,upgrade
 # The previous release, for `make upgrade`, `make compare` and `make rollback`. OLD_BIN=DIR supplies its programs instead of Git's history.
@@ -61,7 +61,7 @@ docs: ## regenerate the generated parts of the manual
 	  ./daemon ./firewall ./internal/node/platform/config ./policy/lint ./test/manual ./test/story -update
 
 site: ## build the manual as a site into .cache/site, and check its links; SITE_BASE=/PATH/, PROJECT=OWNER/NAME (Node)
-	@command -v npm >/dev/null || { echo "npm: not found; make site needs Node 20.19 or newer"; exit 1; }
+	@scripts/need.sh web
 	cd docs/site && npm ci --silent && PROJECT='$(PROJECT)' SITE_BASE='$(SITE_BASE)' npm run --silent build
 
 screenshots: ## regenerate the pictures of `bulkhead ui` in docs/ from the demo's shop; FLAGS="-to DIR -width 1920 -height 1080" (root)

@@ -75,7 +75,7 @@ func TestBadConfig(t *testing.T) {
 		`"pendingDir":"pending"`:   `pendingDir "pending": want an absolute path`,
 		`"failurepolicy":"open"`:   `"failurepolicy": unknown key; valid keys are socket, failurePolicy, timeout, pendingDir`,
 		`"runtimeConfig":[]`:       `runtimeConfig: a JSON array is not valid here`,
-		`"runtimeConfig":{"dns":{"servers":"10.0.0.1"}}`:            `runtimeConfig.dns.Servers: a JSON string is not valid here`,
+		`"runtimeConfig":{"dns":{"servers":"10.0.0.1"}}`:            `runtimeConfig.dns.servers: a JSON string is not valid here`,
 		`"args":{"cni":{"labels":[{"value":"x"}]}}`:                 `args.cni.labels: a label without a key`,
 		`"cni.dev/valid-attachments":{}`:                            `cni.dev/valid-attachments: a JSON object is not valid here`,
 		`"cni.dev/valid-attachments":[{"ifname":"eth0"}]`:           `cni.dev/valid-attachments[0]: containerID and ifname are both required`,

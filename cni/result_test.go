@@ -94,7 +94,7 @@ func TestBadResults(t *testing.T) {
 		`{"interfaces":[null]}`:   `prevResult: null among interfaces or ips`,
 		`{"ips":[{}, null]}`:      `prevResult: null among interfaces or ips`,
 		`{"ips":[{}]}`:            `prevResult: ips[0]: no address`,
-		`{"ips":[{"address":1}]}`: `prevResult: json: cannot unmarshal number into Go struct field Result.ips.address of type string`,
+		`{"ips":[{"address":1}]}`: `prevResult: json: cannot unmarshal number into Go value of type string`,
 		`{"cniVersion":"0.4.0","interfACes":[null]}`: `prevResult: null among interfaces or ips`,
 	} {
 		raw, err := resultIn(json.RawMessage(in), "1.1.0")

@@ -3,7 +3,7 @@
 # packages; otherwise it lists them.
 # usage: need.sh build | lint | web | test | race | engines | test-system | demo | bench | daytwo | e2e | kernels | resolvers
 set -eu
-want=1.26
+want=1.27
 
 die() { printf '%s\n' "$*" >&2; exit 1; }
 
@@ -36,13 +36,10 @@ if [ "$1" = lint ]; then
   exit 0
 fi
 
+# Debian and Ubuntu have an older Node.js, so it is not installed here.
 if [ "$1" = web ]; then
-  if ! command -v npm >/dev/null 2>&1 && [ "$(id -u)" = 0 ]; then
-    packages=" nodejs npm"
-    install_packages web
-  fi
-  command -v npm >/dev/null 2>&1 && node -e 'const [a, b] = process.versions.node.split("."); process.exit(a > 20 || (a == 20 && b >= 19) ? 0 : 1)' ||
-    die "make web: needs Node 20.19 or newer with npm; other targets use the committed web/dist"
+  command -v npm >/dev/null 2>&1 && node -e 'process.exit(parseInt(process.versions.node) >= 26 ? 0 : 1)' ||
+    die "make web and make site need Node.js 26 or newer with npm; install it from nodejs.org. Other targets use the committed web/dist"
   exit 0
 fi
 

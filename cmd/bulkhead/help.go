@@ -31,3 +31,18 @@ func moveRareFlagsToTopic(root *cobra.Command) {
 		return usage(cmd)
 	})
 }
+
+// shortenSwitches keeps pflag from appending "[=true|false]" to every switch in the help. It does so only for a value with
+// the method IsBoolFlag, which the wrapper hides.
+func shortenSwitches(cmd *cobra.Command) {
+	for _, flags := range []*pflag.FlagSet{cmd.Flags(), cmd.PersistentFlags()} {
+		flags.VisitAll(func(f *pflag.Flag) {
+			if f.Value.Type() == "bool" {
+				f.Value = struct{ pflag.Value }{f.Value}
+			}
+		})
+	}
+	for _, sub := range cmd.Commands() {
+		shortenSwitches(sub)
+	}
+}

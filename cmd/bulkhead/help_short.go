@@ -30,6 +30,7 @@ func shortenHelp(root *cobra.Command) {
 
 	fullHelp := root.HelpFunc()
 	root.SetHelpFunc(func(cmd *cobra.Command, args []string) {
+		shortenSwitches(cmd) // cobra has added --help by now
 		w := cmd.OutOrStdout()
 		switch names := mainCommands[pathOf(cmd)]; {
 		case cmd == all:

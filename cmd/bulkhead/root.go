@@ -90,6 +90,7 @@ Exit codes: 0 success, 1 error, 2 invalid usage, 3 refused or denied, 4 further 
 	a.GlobalFlags(root)
 	a.addCommands(root)
 	cli.ExtendDurations(root)
+	shortenSwitches(root)
 	cli.Namespaced(root, "workloads", "graph", "flows", "top", "names", "alerts", "learn", "review", "mode", "protect",
 		"exposure", "quarantine", "policy get", "policy shadow", "policy delete", "policy promote", "alerts ack")
 	moveRareFlagsToTopic(root)

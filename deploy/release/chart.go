@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"context"
 	"fmt"
 	"io/fs"
 	"os"
@@ -10,10 +11,11 @@ import (
 	"slices"
 	"strings"
 
-	"helm.sh/helm/v3/pkg/chart"
-	"helm.sh/helm/v3/pkg/chartutil"
-	"helm.sh/helm/v3/pkg/engine"
-	"helm.sh/helm/v3/pkg/releaseutil"
+	"helm.sh/helm/v4/pkg/chart/common"
+	commonutil "helm.sh/helm/v4/pkg/chart/common/util"
+	chart "helm.sh/helm/v4/pkg/chart/v2"
+	"helm.sh/helm/v4/pkg/engine"
+	releaseutil "helm.sh/helm/v4/pkg/release/v1/util"
 )
 
 // Namespace is the namespace of the daemons in the manifests, and of the chart in the documentation.
@@ -54,14 +56,14 @@ func chartArchive(dir string, r release) ([]byte, error) {
 // render returns the chart's objects for a version of Kubernetes as `helm template` prints them, in the order of
 // installation. It omits the chart's notes.
 func render(c *chart.Chart, values map[string]any, version string) (string, error) {
-	caps := *chartutil.DefaultCapabilities
-	caps.KubeVersion.Version = version
-	installation := chartutil.ReleaseOptions{Name: "bulkhead", Namespace: Namespace, IsInstall: true}
-	all, err := chartutil.ToRenderValues(c, values, installation, &caps)
+	caps := *common.DefaultCapabilities
+	caps.KubeVersion = common.KubeVersion{Version: version}
+	installation := common.ReleaseOptions{Name: "bulkhead", Namespace: Namespace, IsInstall: true}
+	all, err := commonutil.ToRenderValues(c, values, installation, &caps)
 	if err != nil {
 		return "", err
 	}
-	texts, err := engine.Engine{Strict: true}.Render(c, all)
+	texts, err := engine.Engine{Strict: true}.RenderWithContext(context.Background(), c, all)
 	if err != nil {
 		return "", err
 	}

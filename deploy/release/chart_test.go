@@ -8,11 +8,13 @@ import (
 	"testing"
 	"time"
 
-	"helm.sh/helm/v3/pkg/chart/loader"
-	"helm.sh/helm/v3/pkg/chartutil"
-	"helm.sh/helm/v3/pkg/engine"
-	"helm.sh/helm/v3/pkg/lint"
-	"helm.sh/helm/v3/pkg/lint/support"
+	"helm.sh/helm/v4/pkg/chart/common"
+	commonutil "helm.sh/helm/v4/pkg/chart/common/util"
+	"helm.sh/helm/v4/pkg/chart/v2/lint"
+	"helm.sh/helm/v4/pkg/chart/v2/lint/support"
+	"helm.sh/helm/v4/pkg/chart/v2/loader"
+	chartutil "helm.sh/helm/v4/pkg/chart/v2/util"
+	"helm.sh/helm/v4/pkg/engine"
 )
 
 var update = flag.Bool("update", false, "write deploy/kustomize anew")
@@ -25,7 +27,7 @@ const (
 // TestLint: Helm has nothing to say, with defaults and with every option.
 func TestLint(t *testing.T) {
 	for _, values := range []map[string]any{nil, everything} {
-		result := lint.AllWithKubeVersion(chartDir, values, Namespace, &chartutil.KubeVersion{Version: kubeVersion, Major: "1", Minor: "30"})
+		result := lint.RunAll(chartDir, values, Namespace, lint.WithKubeVersion(&common.KubeVersion{Version: kubeVersion, Major: "1", Minor: "30"}))
 		for _, m := range result.Messages {
 			if m.Severity > support.InfoSev {
 				t.Error(m)
@@ -102,7 +104,7 @@ func TestValues(t *testing.T) {
 		t.Errorf("K3s: %v in %s", err, text)
 	}
 	// helm upgrade --reuse-values from a chart that did not know a value, as Helm renders it.
-	old, err := chartutil.ToRenderValues(c, map[string]any{"webhook": nil, "ui": nil, "updateStrategy": nil, "holder": nil, "podLabels": nil, "startupTaint": nil, "noCNICopy": nil}, chartutil.ReleaseOptions{Name: "bulkhead", Namespace: Namespace}, nil)
+	old, err := commonutil.ToRenderValues(c, map[string]any{"webhook": nil, "ui": nil, "updateStrategy": nil, "holder": nil, "podLabels": nil, "startupTaint": nil, "noCNICopy": nil}, common.ReleaseOptions{Name: "bulkhead", Namespace: Namespace}, nil)
 	if err != nil {
 		t.Fatal(err)
 	}

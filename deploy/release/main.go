@@ -18,7 +18,7 @@ import (
 	"strings"
 	"time"
 
-	"helm.sh/helm/v3/pkg/chart/loader"
+	"helm.sh/helm/v4/pkg/chart/v2/loader"
 )
 
 // The programs embed the map, which includes third-party libraries. Every artifact with a program has their licenses.

@@ -12,7 +12,7 @@ import (
 	"strings"
 	"testing"
 
-	"helm.sh/helm/v3/pkg/chart/loader"
+	"helm.sh/helm/v4/pkg/chart/v2/loader"
 
 	"github.com/bulkhead-firewall/bulkhead/internal/testkit/wait"
 )

@@ -10,10 +10,11 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"helm.sh/helm/v3/pkg/chart"
-	"helm.sh/helm/v3/pkg/chart/loader"
-	"helm.sh/helm/v3/pkg/chartutil"
-	"helm.sh/helm/v3/pkg/engine"
+	"helm.sh/helm/v4/pkg/chart/common"
+	commonutil "helm.sh/helm/v4/pkg/chart/common/util"
+	chart "helm.sh/helm/v4/pkg/chart/v2"
+	"helm.sh/helm/v4/pkg/chart/v2/loader"
+	"helm.sh/helm/v4/pkg/engine"
 	"k8s.io/client-go/rest"
 )
 
@@ -28,7 +29,7 @@ func loadChart(t *testing.T) *chart.Chart {
 
 func renderYAML(t *testing.T, yaml string) string {
 	t.Helper()
-	values, err := chartutil.ReadValues([]byte(yaml))
+	values, err := common.ReadValues([]byte(yaml))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -105,7 +106,7 @@ func renderOnCluster(t *testing.T, node string) string {
 	}))
 	defer server.Close()
 	c := loadChart(t)
-	values, err := chartutil.ToRenderValues(c, nil, chartutil.ReleaseOptions{Name: "bulkhead", Namespace: Namespace}, nil)
+	values, err := commonutil.ToRenderValues(c, nil, common.ReleaseOptions{Name: "bulkhead", Namespace: Namespace}, nil)
 	if err != nil {
 		t.Fatal(err)
 	}

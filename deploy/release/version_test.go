@@ -22,7 +22,7 @@ func TestEveryCommitIsAnUpgrade(t *testing.T) {
 		t.Fatal(err)
 	}
 	put(t, root, "internal/version/version.go", string(source))
-	put(t, root, "go.mod", "module example.com/small\n\ngo 1.26.0\n")
+	put(t, root, "go.mod", "module example.com/small\n\ngo 1.27.0\n")
 	put(t, root, "cmd/small/main.go", `package main; import "example.com/small/internal/version"; func main() { print(version.Release()) }`)
 	git := func(args ...string) {
 		cmd := exec.Command("git", append([]string{"-C", root, "-c", "user.name=Test", "-c", "user.email=test@example.com"}, args...)...)

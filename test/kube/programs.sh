@@ -27,12 +27,11 @@ if ! command -v etcd >/dev/null && ! [ -x "$bin/etcd" ]; then # unpacked, not in
   (cd "$new" && { apt-get download -qq etcd-server 2>/dev/null || { apt-get update -qq >/dev/null; apt-get download -qq etcd-server; }; } && dpkg-deb -x ./*.deb .)
   install "$new/usr/bin/etcd" "$bin/"
 fi
-if ! [ -x "$bin/helm" ]; then
+if ! [ -x "$bin/helm" ]; then # Helm 3, because the chart must work with both, and the tests of deploy/release render it with Helm 4
   if command -v micromamba >/dev/null && micromamba create -y -q -p "$bin/helm3" -c conda-forge kubernetes-helm=3 >&2; then
     ln -sf helm3/bin/helm "$bin/"
   else
-    helm=helm.sh/helm/v3
-    GOBIN=$bin CGO_ENABLED=0 go install -trimpath "$helm/cmd/helm@$(go -C ../../deploy/release list -m -f '{{.Version}}' $helm)"
+    GOBIN=$bin CGO_ENABLED=0 go install -trimpath helm.sh/helm/v3/cmd/helm@v3.22.2
   fi
 fi
 if ! [ -x "$bin/coredns" ]; then

@@ -1,5 +1,5 @@
 module github.com/bulkhead-firewall/bulkhead/test/bench/plot
 
-go 1.26.0
+go 1.27.0
 
 require golang.org/x/image v0.49.0
