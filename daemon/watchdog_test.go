@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/alert"
-	_ "github.com/bulkhead-firewall/bulkhead/internal/testkit/bubbles"
 )
 
 func TestWatchdogIsFedOnlyByTheCheck(t *testing.T) {

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
-	_ "github.com/bulkhead-firewall/bulkhead/internal/testkit/bubbles"
 )
 
 // slowDaemon answers only the trivial request, and that after a delay.

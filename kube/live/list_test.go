@@ -12,7 +12,6 @@ import (
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	_ "github.com/bulkhead-firewall/bulkhead/internal/testkit/bubbles"
 	"github.com/bulkhead-firewall/bulkhead/kube/live/livetest"
 )
 

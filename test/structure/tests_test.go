@@ -42,27 +42,6 @@ func TestEachPackageHasOneTarget(t *testing.T) {
 	}
 }
 
-// TestBubblesAreSafe verifies that each package that uses synctest under the race detector imports the package that keeps
-// the detector from crashing.
-func TestBubblesAreSafe(t *testing.T) {
-	const helper = module + "/internal/testkit/bubbles"
-	const format = `{{.ImportPath}} {{join .Imports " "}} {{join .TestImports " "}} {{join .XTestImports " "}}`
-	users := 0
-	for _, line := range lines(t, "go", "list", "-tags", "race", "-f", format, "./...") {
-		paths := strings.Fields(line)
-		if !slices.Contains(paths, "testing/synctest") {
-			continue
-		}
-		users++
-		if !slices.Contains(paths, helper) {
-			t.Errorf("%s uses testing/synctest; add the import _ %q to one of its tests", paths[0], helper)
-		}
-	}
-	if users == 0 {
-		t.Error("found no package that uses testing/synctest")
-	}
-}
-
 // TestRaceDetectorHasTests verifies that no package of `make race` hides all of its tests from the detector.
 func TestRaceDetectorHasTests(t *testing.T) {
 	const format = `{{.Dir}}{{range .TestGoFiles}}	{{.}}{{end}}{{range .XTestGoFiles}}	{{.}}{{end}}`

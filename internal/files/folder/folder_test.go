@@ -9,8 +9,6 @@ import (
 
 	"github.com/fsnotify/fsnotify"
 	"golang.org/x/sys/unix"
-
-	_ "github.com/bulkhead-firewall/bulkhead/internal/testkit/bubbles"
 )
 
 // TestFolderUnwatched: where the kernel has no watch left for root, a folder is read now and then, and the daemon

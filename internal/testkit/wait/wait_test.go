@@ -9,8 +9,6 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
-
-	_ "github.com/bulkhead-firewall/bulkhead/internal/testkit/bubbles"
 )
 
 func TestEndOfWait(t *testing.T) {

@@ -18,7 +18,6 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/config"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/env"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/fanout"
-	_ "github.com/bulkhead-firewall/bulkhead/internal/testkit/bubbles"
 )
 
 // rig is a Monitor on the node "b", with a clock, peers and a sink that the test controls.

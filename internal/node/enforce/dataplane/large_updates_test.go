@@ -7,7 +7,6 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/firewall"
 	"github.com/bulkhead-firewall/bulkhead/identity"
-	_ "github.com/bulkhead-firewall/bulkhead/internal/testkit/bubbles"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 

@@ -10,7 +10,6 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/fanout"
-	_ "github.com/bulkhead-firewall/bulkhead/internal/testkit/bubbles"
 )
 
 // network has 500 nodes that answer in 10 ms, except for the first ones.

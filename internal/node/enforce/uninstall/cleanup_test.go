@@ -12,7 +12,6 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/config"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/store"
-	_ "github.com/bulkhead-firewall/bulkhead/internal/testkit/bubbles"
 )
 
 // TestAwaitCleanup: the first daemon of a node waits for who can clean up after it, for a while. A later one does not.

@@ -14,7 +14,6 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/internal/model/impact"
 	"github.com/bulkhead-firewall/bulkhead/internal/rpc"
-	_ "github.com/bulkhead-firewall/bulkhead/internal/testkit/bubbles"
 )
 
 func TestBusyWorkersDoNotDelayTheResponse(t *testing.T) {

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/gossip"
-	_ "github.com/bulkhead-firewall/bulkhead/internal/testkit/bubbles"
 )
 
 func TestKeysOfAnEarlierReleaseWaitForEachOther(t *testing.T) {

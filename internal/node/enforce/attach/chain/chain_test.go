@@ -11,7 +11,6 @@ import (
 	"testing/synctest"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
-	_ "github.com/bulkhead-firewall/bulkhead/internal/testkit/bubbles"
 	"github.com/bulkhead-firewall/bulkhead/runtimes"
 )
 

@@ -12,8 +12,6 @@ import (
 	"github.com/containerd/nri/pkg/net/multiplex"
 	"github.com/containerd/ttrpc"
 	"go.uber.org/goleak"
-
-	_ "github.com/bulkhead-firewall/bulkhead/internal/testkit/bubbles"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }

@@ -10,7 +10,6 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/nodetest"
-	_ "github.com/bulkhead-firewall/bulkhead/internal/testkit/bubbles"
 )
 
 // TestListOfEndingQuarantine covers rules that still cut a workload off although no order asks for that.

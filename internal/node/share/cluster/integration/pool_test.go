@@ -19,7 +19,6 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/config"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/fanout"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/routine"
-	_ "github.com/bulkhead-firewall/bulkhead/internal/testkit/bubbles"
 	"github.com/bulkhead-firewall/bulkhead/kube/live"
 	"github.com/bulkhead-firewall/bulkhead/kube/live/livetest"
 )
