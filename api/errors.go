@@ -118,8 +118,7 @@ func dialError(socket string, err error) *DialError {
 	if !errors.As(err, &op) || op.Op != "dial" {
 		return nil
 	}
-	var errno syscall.Errno
-	if errors.As(op, &errno) {
+	if errno, ok := errors.AsType[syscall.Errno](op); ok {
 		return &DialError{Socket: socket, Err: errno}
 	}
 	return &DialError{Socket: socket, Err: op.Err}

@@ -104,15 +104,13 @@ func newRequest(ctx context.Context, method, path string, q url.Values, body any
 
 // transportError converts the error of a request that got no response.
 func (c *Client) transportError(ctx context.Context, method, path string, err error) error {
-	var apiErr *Error
-	if errors.As(err, &apiErr) {
+	if apiErr, ok := errors.AsType[*Error](err); ok {
 		return apiErr
 	}
 	if dialErr := dialError(c.socket, err); dialErr != nil && ctx.Err() == nil {
 		return dialErr
 	}
-	var urlErr *url.Error
-	if errors.As(err, &urlErr) {
+	if urlErr, ok := errors.AsType[*url.Error](err); ok {
 		err = urlErr.Err // the text of url.Error repeats the method and a placeholder URL
 	}
 	return c.wrap(method, path, err)

@@ -62,8 +62,7 @@ func follow[T any](ctx context.Context, c *Client, path string, q url.Values, fn
 	case ctx.Err() != nil:
 		return ctx.Err()
 	}
-	var end *Error
-	if errors.As(err, &end) {
+	if end, ok := errors.AsType[*Error](err); ok {
 		return end
 	}
 	return c.wrap(http.MethodGet, path, err)

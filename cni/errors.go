@@ -31,8 +31,7 @@ func fail(code uint, cause error, format string, args ...any) *types.Error {
 
 // isUnavailable reports whether the daemon is unreachable, timed out, or is not ready. A refusal does not count.
 func isUnavailable(err error) bool {
-	var e *api.Error
-	if errors.As(err, &e) {
+	if e, ok := errors.AsType[*api.Error](err); ok {
 		return e.Code == api.NotReady || e.Code == api.Stopping
 	}
 	return err != nil

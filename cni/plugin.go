@@ -42,8 +42,7 @@ func Add(args *skel.CmdArgs) error {
 		if downErr := linksDown(args.Netns, req.Interfaces); downErr != nil {
 			fmt.Fprintf(os.Stderr, "bulkhead-cni: ADD %s/%s failed: %v\n", args.ContainerID, args.IfName, downErr)
 		}
-		var e *types.Error
-		if errors.As(err, &e) {
+		if e, ok := errors.AsType[*types.Error](err); ok {
 			return e
 		}
 		return addError(err, c, req.Args["K8S_POD_NAME"] != "")

@@ -40,9 +40,7 @@ func (w *testWorkload) stream(t testing.TB, network string, to netip.AddrPort) *
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	s := &stream{name: network + " to " + to.String(), conn: c, stop: cancel, over: make(chan struct{})}
-	s.done.Add(1)
-	go func() {
-		defer s.done.Done()
+	s.done.Go(func() {
 		defer close(s.over)
 		for i := 0; ctx.Err() == nil; i++ {
 			if !exchange(c, []byte(fmt.Sprintf("%08d", i)), kerneltest.Patience(true)) {
@@ -52,7 +50,7 @@ func (w *testWorkload) stream(t testing.TB, network string, to netip.AddrPort) *
 			s.count.Add(1)
 			time.Sleep(500 * time.Microsecond)
 		}
-	}()
+	})
 	t.Cleanup(func() { cancel(); s.done.Wait(); c.Close() })
 	return s
 }

@@ -140,13 +140,11 @@ func tryAll(t testing.TB, client, server *testWorkload, want bool) {
 	var all sync.WaitGroup
 	for _, v6 := range []bool{false, true} {
 		for _, p := range probes {
-			all.Add(1)
-			go func() {
-				defer all.Done()
+			all.Go(func() {
 				if got := p.try(client, server, v6, kerneltest.Patience(want)); got != want {
 					t.Errorf("%s %s: answered %v, want %v", familyName(v6), p.name, got, want)
 				}
-			}()
+			})
 		}
 	}
 	all.Wait()

@@ -150,9 +150,7 @@ func TestReadersAreFair(t *testing.T) {
 	var wg sync.WaitGroup
 	calm := sync.OnceFunc(func() { close(stop); wg.Wait() })
 	t.Cleanup(calm)
-	wg.Add(1)
-	go func() {
-		defer wg.Done()
+	wg.Go(func() {
 		for sent := 0; ; sent += 1000 {
 			select {
 			case <-stop:
@@ -161,7 +159,7 @@ func TestReadersAreFair(t *testing.T) {
 				kerneltest.Send(t, flooder, "127.0.0.1:53", 1000)
 			}
 		}
-	}()
+	})
 	wait.Until(t, "the flood has had its share", func() (any, bool) {
 		got := flood.Stats().Held
 		return got, got > 0

@@ -2,6 +2,7 @@ package flow
 
 import (
 	"fmt"
+	"maps"
 	"net/netip"
 	"os"
 	"path/filepath"
@@ -106,9 +107,7 @@ func (s *shop) populate() *identity.Index {
 			a := netip.AddrFrom4([4]byte{10, 1, byte(1 + n), byte(10 + i)})
 			s.peers[svc.Name] = append(s.peers[svc.Name], a)
 			labels := identity.Labels{"pod-template-hash": "7d9f8c6b5"}
-			for k, v := range svc.Labels {
-				labels[k] = v
-			}
+			maps.Copy(labels, svc.Labels)
 			pod := svc.Name + "-" + suffix
 			ix.Upsert(identity.Workload{ID: fmt.Sprintf("%s-%d", svc.Name, n), Namespace: svc.Namespace, Name: pod, Node: "node-a",
 				Labels: labels, Service: identity.ServiceOfPod(svc.Namespace, pod, identity.Owner{}, labels, nil), Addrs: []netip.Addr{a},

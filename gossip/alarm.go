@@ -113,8 +113,7 @@ func (g *Cluster) refuse(from string, err error) {
 		return
 	}
 	a := Alarm{Node: from, Kind: kind, What: err.Error()}
-	var wrongKey *keyError
-	if errors.As(err, &wrongKey) {
+	if wrongKey, ok := errors.AsType[*keyError](err); ok {
 		a.Owner = wrongKey.owner
 	}
 	g.alarm(a)

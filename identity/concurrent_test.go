@@ -13,9 +13,7 @@ func TestConcurrent(t *testing.T) {
 	ix := NewIndex("n1")
 	var group sync.WaitGroup
 	for g := range 4 {
-		group.Add(1)
-		go func() { // ends after its rounds, and the test waits for it
-			defer group.Done()
+		group.Go(func() { // ends after its rounds, and the test waits for it
 			for i := range 100 {
 				id := fmt.Sprintf("%d-%d", g, i%10)
 				a := netip.AddrFrom4([4]byte{10, 0, 0, byte(i % 40)})
@@ -29,7 +27,7 @@ func TestConcurrent(t *testing.T) {
 					ix.Withdraw(id, SourceCNI)
 				}
 			}
-		}()
+		})
 	}
 	group.Wait()
 	checkView(t, ix.View())

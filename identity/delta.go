@@ -76,8 +76,8 @@ func (n changeLog) extend(s step) changeLog {
 	}
 	steps := append(n.steps, s) // a view has only one successor, so appending in place is safe
 	total := 0
-	for i := len(steps) - 1; i >= 0; i-- {
-		total += steps[i].size()
+	for i, step := range slices.Backward(steps) {
+		total += step.size()
 		if total > maxLogChanges || len(steps)-i > maxLogSteps {
 			steps = steps[i+1:]
 			break

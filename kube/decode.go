@@ -28,8 +28,7 @@ func (l *loader) decode(o object, into any) error {
 		return o.errorf(o.node, "%s %s: %w", o.kind, name, err)
 	}
 	err = kjson.UnmarshalCaseSensitivePreserveInts(data, into)
-	var typeErr *json.UnmarshalTypeError
-	if errors.As(err, &typeErr) {
+	if typeErr, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
 		return o.typeError(name, typeErr)
 	}
 	if err != nil {

@@ -2,6 +2,7 @@ package policy
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
@@ -23,8 +24,8 @@ func fixtureOf(b *testing.B, n, p int) (*Set, *identity.Index, []string) {
 func joining(b *testing.B, ix *identity.Index) identity.Workload {
 	b.Helper()
 	v := ix.View()
-	for i := len(v.Workloads) - 1; i >= 0; i-- {
-		if w := v.Workloads[i]; w.Labels["app"] == "app3" {
+	for _, w := range slices.Backward(v.Workloads) {
+		if w.Labels["app"] == "app3" {
 			return *w
 		}
 	}

@@ -60,8 +60,7 @@ func (f *file) document(d *document) {
 
 func (f *file) wholeDocument(d *document) {
 	root, err := d.Root()
-	var syntax *manifest.SyntaxError
-	if errors.As(err, &syntax) {
+	if syntax, ok := errors.AsType[*manifest.SyntaxError](err); ok {
 		f.add(syntax.Line, syntax.Column, "%s", syntax.What)
 	}
 	if root != nil {

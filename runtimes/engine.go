@@ -97,8 +97,7 @@ func (e engine) open(ctx context.Context, path string) (io.ReadCloser, error) {
 
 // noAnswer names the engine that does not respond, and removes the long URL from the error.
 func noAnswer(name string, err error) error {
-	var outer *url.Error
-	if errors.As(err, &outer) {
+	if outer, ok := errors.AsType[*url.Error](err); ok {
 		err = outer.Err
 	}
 	return fmt.Errorf("%s does not answer: %w", name, err)

@@ -80,8 +80,7 @@ func asError(err error) *api.Error {
 	if e, ok := err.(*api.Error); ok { //nolint:errorlint // wrapped ones follow
 		return e
 	}
-	var e *api.Error
-	if errors.As(err, &e) {
+	if e, ok := errors.AsType[*api.Error](err); ok {
 		return &api.Error{Code: e.Code, Message: err.Error(), Advice: e.Advice}
 	}
 	return api.Errorf(api.Internal, "%v", err)

@@ -115,8 +115,7 @@ func TestEveryPath(t *testing.T) {
 }
 
 func describe(err error) string {
-	var e *api.Error
-	if errors.As(err, &e) {
+	if e, ok := errors.AsType[*api.Error](err); ok {
 		return strings.TrimSpace(e.Code + " " + http.StatusText(e.Status)[:0] + itoa(e.Status) + ": " + e.Error())
 	}
 	if err != nil {

@@ -26,8 +26,7 @@ func (o Options) daemonAnswers(ctx context.Context, h host) error {
 
 // isRefusal reports whether the daemon cannot run on this kernel, or is running but does not accept containers.
 func isRefusal(err error) bool {
-	var dial *api.DialError
-	if errors.As(err, &dial) {
+	if dial, ok := errors.AsType[*api.DialError](err); ok {
 		return dial.Unsupported() != ""
 	}
 	var response *api.Error

@@ -44,8 +44,7 @@ func (h host) read(path string) ([]byte, error) {
 
 // named replaces the local path in a PathError with the path as the node sees it.
 func named(err error, path string) error {
-	var e *fs.PathError
-	if errors.As(err, &e) {
+	if e, ok := errors.AsType[*fs.PathError](err); ok {
 		return &fs.PathError{Op: e.Op, Path: path, Err: e.Err}
 	}
 	return err

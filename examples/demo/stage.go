@@ -163,8 +163,7 @@ func (s *stage) cli(ctx context.Context, args ...string) (string, error) {
 	cmd := exec.CommandContext(ctx, filepath.Join(s.bin, "bulkhead"), args...)
 	cmd.Env = append(os.Environ(), "BULKHEAD_SOCKET="+s.lab.Socket())
 	out, err := cmd.Output()
-	var exit *exec.ExitError
-	if errors.As(err, &exit) {
+	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
 		return string(out), fmt.Errorf("bulkhead %s: %w: %s", strings.Join(args, " "), exit, strings.TrimSpace(string(exit.Stderr)))
 	}
 	return string(out), err

@@ -132,14 +132,12 @@ func accept(ctx context.Context, l net.Listener, app string) error {
 		if err != nil {
 			return err
 		}
-		wg.Add(1)
-		go func() { // counted by wg, ends with its connection or ctx
-			defer wg.Done()
+		wg.Go(func() { // counted by wg, ends with its connection or ctx
 			defer func() { <-room }()
 			defer c.Close()
 			defer context.AfterFunc(ctx, func() { c.Close() })()
 			_ = serve(app, c) // a client that breaks off or talks nonsense is not the server's fault
-		}()
+		})
 	}
 }
 

@@ -72,8 +72,7 @@ func (env *Env) Exit(ctx context.Context, err error) int {
 		return exitOK
 	}
 
-	var apiErr *api.Error
-	if errors.As(err, &apiErr) {
+	if apiErr, ok := errors.AsType[*api.Error](err); ok {
 		fmt.Fprint(env.Out, apiErr.Patch) // a refused change may come with a patch for the user to commit instead
 	}
 	if text := err.Error(); text != "" {
@@ -91,8 +90,7 @@ func (env *Env) Exit(ctx context.Context, err error) int {
 
 // exitCode returns the exit code for an error that is not nil.
 func exitCode(err error) int {
-	var coded *codeError
-	if errors.As(err, &coded) {
+	if coded, ok := errors.AsType[*codeError](err); ok {
 		return coded.code
 	}
 	if api.HasCode(err, api.Denied) || api.HasCode(err, api.Conflict) {

@@ -121,8 +121,7 @@ func (env *Env) expand(path string) (names []string, folder bool, err error) {
 		list = env.listTree
 	}
 	names, err = list(path)
-	var chart *manifest.ChartError
-	if errors.As(err, &chart) { // its message ends with the command that renders the chart
+	if _, ok := errors.AsType[*manifest.ChartError](err); ok { // its message ends with the command that renders the chart
 		return nil, true, fmt.Errorf("%w | %s", err, env.piped())
 	}
 	if err != nil {

@@ -54,8 +54,7 @@ func parseSettings(text []byte) (settings, error) {
 }
 
 func errorLine(text []byte, err error) int {
-	var syntax *json.SyntaxError
-	if errors.As(err, &syntax) {
+	if syntax, ok := errors.AsType[*json.SyntaxError](err); ok {
 		text = text[:min(int(syntax.Offset), len(text))]
 	}
 	return 1 + bytes.Count(text, []byte("\n"))

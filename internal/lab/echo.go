@@ -157,11 +157,9 @@ func (e *echoes) listenRaw(d door) (*listener, error) {
 		return nil, err
 	}
 	for _, conn := range echo.conns {
-		e.wg.Add(1)
-		go func() {
-			defer e.wg.Done()
+		e.wg.Go(func() {
 			echo.answer(conn, d.Port)
-		}()
+		})
 	}
 	return &listener{users: 1, close: echo.close}, nil
 }

@@ -237,12 +237,10 @@ func (l *Lab) Start(where string, as As, out io.Writer, argv ...string) (*Proces
 	if err := l.record(pid, where+": "+strings.Join(argv, " ")); err != nil {
 		return nil, errors.Join(err, cmd.Process.Kill(), cmd.Wait())
 	}
-	l.wg.Add(1)
-	go func() { // ends with the process, at the latest in Down
-		defer l.wg.Done()
+	l.wg.Go(func() { // ends with the process, at the latest in Down
 		p.err = cmd.Wait()
 		l.forget(pid)
 		close(p.done)
-	}()
+	})
 	return p, nil
 }

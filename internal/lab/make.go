@@ -143,11 +143,9 @@ func (l *Lab) startAgent(ctx context.Context) (agentStatus, error) {
 func (l *Lab) spawn(ns, what, log string, argv ...string) error {
 	cmd, err := l.start(ns, what, log, argv...)
 	if cmd != nil {
-		l.wg.Add(1)
-		go func() { // ends with the process, at the latest in Down
-			defer l.wg.Done()
+		l.wg.Go(func() { // ends with the process, at the latest in Down
 			_ = cmd.Wait() // its exit is seen by whoever needs it
-		}()
+		})
 	}
 	return err
 }

@@ -149,9 +149,7 @@ func probeBatch(ctx context.Context, shots []*probeSocket, out []outcome, todo [
 	room := make(chan struct{}, at)
 	var opening, waiting sync.WaitGroup
 	for range min(openers, len(todo)) {
-		opening.Add(1)
-		go func() {
-			defer opening.Done()
+		opening.Go(func() {
 			runtime.LockOSThread() // never unlocked: the thread ends inside some namespace
 			inside := ""
 			for i := range work {
@@ -163,14 +161,12 @@ func probeBatch(ctx context.Context, shots []*probeSocket, out []outcome, todo [
 					<-room
 					continue
 				}
-				waiting.Add(1)
-				go func() { // ends at the shot's deadline
-					defer waiting.Done()
+				waiting.Go(func() { // ends at the shot's deadline
 					defer func() { <-room }()
 					out[i] = s.await(ctx, conn, fmt.Sprintf("probe-%d-%d", os.Getpid(), i), start, wait)
-				}()
+				})
 			}
-		}()
+		})
 	}
 	for _, i := range todo {
 		room <- struct{}{}

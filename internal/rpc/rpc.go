@@ -81,8 +81,7 @@ func (e *Missing) Error() string { return "node " + e.Node + " did not answer: "
 
 // AsMissing describes any error of a call to a node.
 func AsMissing(node string, err error) *Missing {
-	var missing *Missing
-	if errors.As(err, &missing) {
+	if missing, ok := errors.AsType[*Missing](err); ok {
 		return missing
 	}
 	return &Missing{node, err.Error(), err}

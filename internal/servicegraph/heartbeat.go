@@ -89,8 +89,8 @@ func (h *Heartbeat) Lease(name string) *coordinationv1.Lease {
 			},
 		},
 		Spec: coordinationv1.LeaseSpec{
-			RenewTime:            ptr.To(metav1.NewMicroTime(h.At)),
-			LeaseDurationSeconds: ptr.To(int32(h.ValidFor / time.Second)),
+			RenewTime:            new(metav1.NewMicroTime(h.At)),
+			LeaseDurationSeconds: new(int32(h.ValidFor / time.Second)),
 		},
 	}
 }

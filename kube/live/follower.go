@@ -166,8 +166,7 @@ func isTransient(err error) bool {
 
 // errorText returns the text of an error without the URL of the request.
 func errorText(err error) string {
-	var request *url.Error
-	if errors.As(err, &request) {
+	if request, ok := errors.AsType[*url.Error](err); ok {
 		err = request.Err
 	}
 	return err.Error()

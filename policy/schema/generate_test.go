@@ -11,6 +11,7 @@ import (
 	"os"
 	"path/filepath"
 	"reflect"
+	"slices"
 	"strings"
 	"testing"
 
@@ -89,12 +90,7 @@ type generator struct {
 }
 
 func (g *generator) used(name string) bool {
-	for _, s := range g.seen {
-		if s == name {
-			return true
-		}
-	}
-	return false
+	return slices.Contains(g.seen, name)
 }
 
 const (
@@ -128,17 +124,17 @@ var severity = words("low", "medium", "high", "critical")
 var overrides = map[string]*jsonschema.Schema{
 	"nativeDocument.apiVersion":         constant(policy.NativeVersion),
 	"nativeDocument.kind":               constant(policy.KindPolicy),
-	"nativeMeta.name":                   {Type: text, Pattern: dnsSubdomain, MaxLength: jsonschema.Ptr(253)},
-	"nativeMeta.namespace":              {Type: text, Pattern: dnsLabel, MaxLength: jsonschema.Ptr(63)},
+	"nativeMeta.name":                   {Type: text, Pattern: dnsSubdomain, MaxLength: new(253)},
+	"nativeMeta.namespace":              {Type: text, Pattern: dnsLabel, MaxLength: new(63)},
 	"nativeSpec.mode":                   words(policy.ModeEnforce, policy.ModeShadow),
 	"nativeSpec.priority":               number(1, 1000),
 	"nativeSpec.severity":               severity,
 	"nativeSpec.onDeny":                 words(policy.Drop.String(), policy.Reject.String()),
-	"nativeSpec.policyTypes":            {Type: "array", Items: words("Ingress", "Egress"), MaxItems: jsonschema.Ptr(2)},
-	"nativeIngress.name":                {Type: text, MaxLength: jsonschema.Ptr(100)},
+	"nativeSpec.policyTypes":            {Type: "array", Items: words("Ingress", "Egress"), MaxItems: new(2)},
+	"nativeIngress.name":                {Type: text, MaxLength: new(100)},
 	"nativeIngress.action":              words("Allow", "Deny"),
 	"nativeIngress.severity":            severity,
-	"nativeEgress.name":                 {Type: text, MaxLength: jsonschema.Ptr(100)},
+	"nativeEgress.name":                 {Type: text, MaxLength: new(100)},
 	"nativeEgress.action":               words("Allow", "Deny"),
 	"nativeEgress.severity":             severity,
 	"nativePeer.network":                {Type: text, Pattern: dnsLabel, Examples: []any{"world", "cluster", "node", "dns", "metadata"}},
@@ -151,7 +147,7 @@ var overrides = map[string]*jsonschema.Schema{
 	"globalSpec.priority":               number(1, 10_000),
 	"groupDocument.apiVersion":          constant(policy.NativeVersion),
 	"groupDocument.kind":                constant(policy.KindAddressGroup),
-	"groupSpec.cidrs":                   {Type: "array", Items: pattern(`^[0-9a-fA-F:.]+/[0-9]{1,3}$`), MaxItems: jsonschema.Ptr(50_000)},
+	"groupSpec.cidrs":                   {Type: "array", Items: pattern(`^[0-9a-fA-F:.]+/[0-9]{1,3}$`), MaxItems: new(50_000)},
 	"nativePort.protocol":               protocols(),
 	"nativePort.endPort":                number(0, 65535),
 	"IPBlock.cidr":                      pattern(`^[0-9a-fA-F:.]+/[0-9]{1,3}$`),
@@ -168,7 +164,7 @@ func protocols() *jsonschema.Schema {
 			names = append(names, name)
 		}
 	}
-	name := &jsonschema.Schema{Type: text, Pattern: "^(" + strings.Join(names, "|") + ")$", MaxLength: jsonschema.Ptr(15)}
+	name := &jsonschema.Schema{Type: text, Pattern: "^(" + strings.Join(names, "|") + ")$", MaxLength: new(15)}
 	return &jsonschema.Schema{OneOf: []*jsonschema.Schema{number(1, 255), name}, Examples: words(names...).Enum}
 }
 
@@ -243,7 +239,7 @@ func swagger(t reflect.Type) map[string]string {
 func (g *generator) schema(t reflect.Type) *jsonschema.Schema {
 	switch t {
 	case reflect.TypeFor[intstr.IntOrString]():
-		return &jsonschema.Schema{OneOf: []*jsonschema.Schema{number(0, 65535), {Type: text, Pattern: `^[a-z0-9]([-a-z0-9]*[a-z0-9])?$`, MaxLength: jsonschema.Ptr(15)}}}
+		return &jsonschema.Schema{OneOf: []*jsonschema.Schema{number(0, 65535), {Type: text, Pattern: `^[a-z0-9]([-a-z0-9]*[a-z0-9])?$`, MaxLength: new(15)}}}
 	}
 	switch t.Kind() {
 	case reflect.Pointer:

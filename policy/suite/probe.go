@@ -110,8 +110,7 @@ func (r *probeReader) errorf(offset int64, format string, args ...any) error {
 
 func (r *probeReader) syntax(err error) error {
 	offset := int64(len(r.data))
-	var syntaxErr *json.SyntaxError
-	if errors.As(err, &syntaxErr) {
+	if syntaxErr, ok := errors.AsType[*json.SyntaxError](err); ok {
 		offset = max(syntaxErr.Offset-1, 0)
 	} else {
 		err = errors.New("the file ends within the array of probes")

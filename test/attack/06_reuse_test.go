@@ -50,9 +50,7 @@ type knocker struct {
 func (p *testPod) knock(to netip.AddrPort) *knocker {
 	k := &knocker{stop: make(chan struct{})}
 	for range 4 { // as many knock at a time
-		k.wg.Add(1)
-		go func() { // ends with stop
-			defer k.wg.Done()
+		k.wg.Go(func() { // ends with stop
 			for {
 				select {
 				case <-k.stop:
@@ -63,7 +61,7 @@ func (p *testPod) knock(to netip.AddrPort) *knocker {
 					k.entered.Store(true)
 				}
 			}
-		}()
+		})
 	}
 	return k
 }

@@ -132,9 +132,7 @@ func keepBusy(fixture *Fixture, pairs [][2]string) *busy {
 	ctx, cancel := context.WithCancel(context.Background())
 	b := &busy{end: cancel}
 	for i, p := range pairs {
-		b.wait.Add(1)
-		go func() {
-			defer b.wait.Done()
+		b.wait.Go(func() {
 			for ctx.Err() == nil {
 				begin := time.Now()
 				conn, err := fixture.First(p[0], fixture.Addr(p[1], i%2 == 0))
@@ -153,7 +151,7 @@ func keepBusy(fixture *Fixture, pairs [][2]string) *busy {
 				case <-time.After(25 * time.Millisecond):
 				}
 			}
-		}()
+		})
 	}
 	return b
 }

@@ -130,13 +130,11 @@ func (list calls) check(t *testing.T, f func(*call) error) {
 	errs := make([]error, len(list))
 	var wg sync.WaitGroup
 	for i, x := range list {
-		wg.Add(1)
-		go func() {
-			defer wg.Done()
+		wg.Go(func() {
 			if err := f(x); err != nil {
 				errs[i] = fmt.Errorf("%s (%s): %w", x.probe, x.Because, err)
 			}
-		}()
+		})
 	}
 	wg.Wait()
 	if err := errors.Join(errs...); err != nil {

@@ -26,9 +26,7 @@ func (n *node) serveDNS(path, address string) {
 		n.t.Fatal(err)
 	}
 	var routine sync.WaitGroup
-	routine.Add(1)
-	go func() {
-		defer routine.Done()
+	routine.Go(func() {
 		buf := make([]byte, 512)
 		for {
 			size, from, err := conn.ReadFrom(buf)
@@ -48,6 +46,6 @@ func (n *node) serveDNS(path, address string) {
 				_, _ = conn.WriteTo(answer, from) // who does not get it asks again
 			}
 		}
-	}()
+	})
 	n.t.Cleanup(func() { _ = conn.Close(); routine.Wait() })
 }

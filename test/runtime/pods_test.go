@@ -2,6 +2,7 @@ package runtime
 
 import (
 	"errors"
+	"maps"
 	"strings"
 	"testing"
 
@@ -16,9 +17,7 @@ var (
 // kubelet adds its own labels to a pod's, which say no more than CNI_ARGS.
 func kubelet(name string, labels map[string]string) map[string]string {
 	out := map[string]string{"io.kubernetes.pod.name": name, "io.kubernetes.pod.namespace": "shop", "io.kubernetes.pod.uid": "uid-of-" + name}
-	for k, v := range labels {
-		out[k] = v
-	}
+	maps.Copy(out, labels)
 	return out
 }
 

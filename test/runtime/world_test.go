@@ -40,9 +40,7 @@ func (n *node) openWorld() *world {
 		n.t.Fatal(err)
 	}
 	var routine sync.WaitGroup
-	routine.Add(1)
-	go func() {
-		defer routine.Done()
+	routine.Go(func() {
 		for {
 			c, err := l.Accept()
 			if err != nil {
@@ -50,16 +48,14 @@ func (n *node) openWorld() *world {
 			}
 			from, _ := netip.ParseAddrPort(c.RemoteAddr().String()) // a TCP address always parses
 			w.count(from.Addr().String())
-			routine.Add(1)
-			go func() {
-				defer routine.Done()
+			routine.Go(func() {
 				defer c.Close()
 				_ = c.SetDeadline(time.Now().Add(time.Second))
 				name, _ := bufio.NewReader(c).ReadString('\n') // who says nothing has an address
 				w.count(strings.TrimSpace(name))
-			}()
+			})
 		}
-	}()
+	})
 	n.t.Cleanup(func() { _ = l.Close(); routine.Wait() })
 	return w
 }

@@ -2,6 +2,7 @@ package story
 
 import (
 	"encoding/json"
+	"maps"
 	"strings"
 	"testing"
 	"time"
@@ -175,9 +176,7 @@ func TestOnlyAcknowledgedCallsAreOmitted(t *testing.T) {
 	)
 	acked := func(kind string, edge object) object {
 		a := withDetail(withValue(alertOf("abc123", "", "db-1", "db"), "kind", kind), "acked", second(10))
-		for key, value := range edge {
-			a["details"].(object)["edges"].([]object)[0][key] = value
-		}
+		maps.Copy(a["details"].(object)["edges"].([]object)[0], edge)
 		return a
 	}
 	omits := func(name, line, key, element string, agree bool, alerts ...object) playPair {

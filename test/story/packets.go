@@ -2,6 +2,7 @@ package story
 
 import (
 	"errors"
+	"maps"
 	"net/netip"
 	"time"
 
@@ -70,9 +71,7 @@ func (w *world) send(calls []call, expected matrix) map[call]bool {
 				results[p.call] = p.passed != p.opposite
 			}
 		}
-		for c, ok := range results {
-			passed[c] = ok
-		}
+		maps.Copy(passed, results)
 	}
 	return passed
 }

@@ -83,9 +83,7 @@ func (t *tried) scan(ctx context.Context, to netip.AddrPort) {
 	var mu sync.Mutex
 	var wg sync.WaitGroup
 	for range scanners {
-		wg.Add(1)
-		go func() { // ends with ports
-			defer wg.Done()
+		wg.Go(func() { // ends with ports
 			for port := range ports {
 				var one tried
 				_ = one.connect(ctx, netip.AddrPortFrom(to.Addr(), port), scanTimeout) // closed and dropped alike count as not opened
@@ -94,7 +92,7 @@ func (t *tried) scan(ctx context.Context, to netip.AddrPort) {
 				t.Succeeded += one.Succeeded
 				mu.Unlock()
 			}
-		}()
+		})
 	}
 	for port := 1; port <= int(to.Port()); port++ {
 		ports <- uint16(port)

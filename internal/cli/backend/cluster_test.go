@@ -308,7 +308,7 @@ func TestRetiredNamespaceCanBeReleased(t *testing.T) {
 	for metadata, want := range map[string]bool{
 		"annotations: {argocd.argoproj.io/tracking-id: 'a:/Namespace:a/a', argocd.argoproj.io/sync-options: 'Prune=false,Delete=false'}": true,
 		"labels: {kustomize.toolkit.fluxcd.io/name: a}, annotations: {kustomize.toolkit.fluxcd.io/prune: disabled}":                      true,
-		"labels: {kustomize.toolkit.fluxcd.io/name: a}":                                                                                  false,
+		"labels: {kustomize.toolkit.fluxcd.io/name: a}": false,
 	} {
 		text, err := yaml.YAMLToJSON([]byte("{kind: Namespace, metadata: {name: a, " + metadata + "}}"))
 		if err != nil {

@@ -27,8 +27,7 @@ func (c *Client) explain(ctx context.Context, err error) error {
 	case ctx.Err() != nil:
 		return ctx.Err()
 	case !errors.As(err, &status):
-		var urlErr *url.Error
-		if errors.As(err, &urlErr) {
+		if urlErr, ok := errors.AsType[*url.Error](err); ok {
 			err = urlErr.Err // its own text repeats the URL
 		}
 		return api.Errorf(api.NotReady, "cannot reach the Kubernetes API server at %s: %v; "+

@@ -7,7 +7,6 @@ import (
 	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/intstr"
-	"k8s.io/utils/ptr"
 )
 
 const (
@@ -29,9 +28,9 @@ func newPod(name, role, node string, image Image, args ...string) *corev1.Pod {
 			NodeName:                      node,
 			RestartPolicy:                 corev1.RestartPolicyNever,
 			Tolerations:                   []corev1.Toleration{{Operator: corev1.TolerationOpExists}},
-			AutomountServiceAccountToken:  ptr.To(false),
-			TerminationGracePeriodSeconds: ptr.To[int64](1),
-			ActiveDeadlineSeconds:         ptr.To[int64](podLifetime),
+			AutomountServiceAccountToken:  new(false),
+			TerminationGracePeriodSeconds: new(int64(1)),
+			ActiveDeadlineSeconds:         new(int64(podLifetime)),
 			ImagePullSecrets:              image.PullSecrets,
 			Containers:                    []corev1.Container{newContainer(image, args)},
 		},
@@ -51,10 +50,10 @@ func newContainer(image Image, args []string) corev1.Container {
 		// Admission policies often require resources. The requests are small, because a full node refuses large ones.
 		Resources: corev1.ResourceRequirements{Requests: amounts("1m", "16Mi"), Limits: amounts("1", "128Mi")},
 		SecurityContext: &corev1.SecurityContext{
-			RunAsNonRoot:             ptr.To(true),
-			RunAsUser:                ptr.To[int64](nonRootUser),
-			AllowPrivilegeEscalation: ptr.To(false),
-			ReadOnlyRootFilesystem:   ptr.To(true),
+			RunAsNonRoot:             new(true),
+			RunAsUser:                new(int64(nonRootUser)),
+			AllowPrivilegeEscalation: new(false),
+			ReadOnlyRootFilesystem:   new(true),
 			Capabilities:             &corev1.Capabilities{Drop: []corev1.Capability{"ALL"}},
 			SeccompProfile:           &corev1.SeccompProfile{Type: corev1.SeccompProfileTypeRuntimeDefault},
 		},

@@ -76,8 +76,7 @@ func Run(ctx context.Context, o Options) (report *Report, err error) {
 	if err == nil {
 		err = d.tryPhases(ctx, report)
 	}
-	var stuck *startError
-	if errors.As(err, &stuck) {
+	if stuck, ok := errors.AsType[*startError](err); ok {
 		report.add(startFinding(stuck), "")
 	} else if err != nil {
 		return nil, err

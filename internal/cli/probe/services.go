@@ -10,7 +10,6 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
-	"k8s.io/utils/ptr"
 
 	"github.com/bulkhead-firewall/bulkhead/internal/model/resolve"
 	"github.com/bulkhead-firewall/bulkhead/internal/restclient"
@@ -61,8 +60,8 @@ func (d *deployment) createNodePort(ctx context.Context, policy corev1.ServiceEx
 func (d *deployment) createBalancer(ctx context.Context, policy corev1.ServiceExternalTrafficPolicy, host int) error {
 	s := newService("balancer-"+strings.ToLower(string(policy)), policy)
 	s.Spec.Type = corev1.ServiceTypeLoadBalancer
-	s.Spec.LoadBalancerClass = ptr.To(resolve.ProbeLabel)
-	s.Spec.AllocateLoadBalancerNodePorts = ptr.To(false)
+	s.Spec.LoadBalancerClass = new(resolve.ProbeLabel)
+	s.Spec.AllocateLoadBalancerNodePorts = new(false)
 	if err := d.create(ctx, "services", s, nil); err != nil {
 		return err
 	}
@@ -90,7 +89,7 @@ func newService(name string, policy corev1.ServiceExternalTrafficPolicy) *corev1
 		ObjectMeta: metav1.ObjectMeta{Name: name},
 		Spec: corev1.ServiceSpec{
 			Selector:              map[string]string{"app": "server"},
-			IPFamilyPolicy:        ptr.To(corev1.IPFamilyPolicyPreferDualStack),
+			IPFamilyPolicy:        new(corev1.IPFamilyPolicyPreferDualStack),
 			ExternalTrafficPolicy: policy,
 			Ports: []corev1.ServicePort{
 				{Name: "tcp", Protocol: corev1.ProtocolTCP, Port: echoPort},

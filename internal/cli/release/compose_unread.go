@@ -113,8 +113,7 @@ func (u unsetVariables) valueOf(written string, lookup template.Mapping, cfg *te
 	}
 
 	value, applied, err := template.DefaultReplacementAppliedFunc(written, lookup, cfg)
-	var required *template.MissingRequiredError
-	if errors.As(err, &required) {
+	if required, ok := errors.AsType[*template.MissingRequiredError](err); ok {
 		u[required.Variable] = true
 		return "", nil
 	}

@@ -46,8 +46,7 @@ func (s *shownFlows) overlap() *listedFlows {
 
 // isOutage reports whether an error means that the daemon is down, and not that it has refused a request.
 func isOutage(err error) bool {
-	var refusal *api.Error
-	if errors.As(err, &refusal) {
+	if refusal, ok := errors.AsType[*api.Error](err); ok {
 		return refusal.Code == api.Stopping || refusal.Code == api.NotReady
 	}
 	return err != nil

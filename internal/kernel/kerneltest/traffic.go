@@ -100,13 +100,11 @@ func Records(t testing.TB, r LogReader) <-chan Record {
 	records := make(chan Record, 65536)
 	ctx, cancel := context.WithCancel(context.Background())
 	var wg sync.WaitGroup
-	wg.Add(1)
-	go func() {
-		defer wg.Done()
+	wg.Go(func() {
 		if err := r.RunGuards(ctx, func(rec flow.Record, ifindex int) { records <- Record{rec, ifindex} }); err != nil {
 			t.Error(err)
 		}
-	}()
+	})
 	t.Cleanup(func() {
 		cancel()
 		wg.Wait()

@@ -33,9 +33,7 @@ func TestEnterRunsInsideAndComesBack(t *testing.T) {
 	home := threadNamespace(t)
 	var wg sync.WaitGroup
 	for range 50 {
-		wg.Add(1)
-		go func() {
-			defer wg.Done()
+		wg.Go(func() {
 			err := Enter(path, func() error {
 				if threadNamespace(t) == home {
 					t.Errorf("the function runs in %v, where the caller is, and not in %s", home, path)
@@ -48,7 +46,7 @@ func TestEnterRunsInsideAndComesBack(t *testing.T) {
 			if threadNamespace(t) != home {
 				t.Error("a caller's thread was moved")
 			}
-		}()
+		})
 	}
 	wg.Wait()
 }

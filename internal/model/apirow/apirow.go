@@ -90,8 +90,7 @@ func NameOfEdge(e *simulate.Edge) string {
 // Errorf returns an API error with a code. If the message wraps an API error, that error is returned instead.
 func Errorf(code, format string, args ...any) error {
 	err := fmt.Errorf(format, args...)
-	var known *api.Error
-	if errors.As(err, &known) {
+	if known, ok := errors.AsType[*api.Error](err); ok {
 		return known
 	}
 	return api.Errorf(code, "%s", err)

@@ -17,8 +17,7 @@ func Suggested(args ...any) (list []Command) {
 		case Command:
 			list = append(list, arg)
 		case error:
-			var e *suggesting
-			if errors.As(arg, &e) {
+			if e, ok := errors.AsType[*suggesting](arg); ok {
 				list = append(list, e.commands...)
 			}
 		}

@@ -31,8 +31,7 @@ func Errorf(file string, line, column int, format string, args ...any) error {
 
 // InFile adds the name of the file to an error of [Document.Root] or [Document.Place].
 func InFile(file string, err error) error {
-	var syntaxErr *SyntaxError
-	if errors.As(err, &syntaxErr) {
+	if syntaxErr, ok := errors.AsType[*SyntaxError](err); ok {
 		return Errorf(file, syntaxErr.Line, syntaxErr.Column, "%s", syntaxErr.What)
 	}
 	return fmt.Errorf("%s:%w", file, err)

@@ -164,8 +164,7 @@ func jsonError(d Document) error {
 			return nil
 		}
 		at := len(text)
-		var syntax *json.SyntaxError
-		if errors.As(err, &syntax) {
+		if syntax, ok := errors.AsType[*json.SyntaxError](err); ok {
 			at = min(max(int(syntax.Offset)-1, 0), len(text))
 		}
 		line, column := positionOf(text, at)

@@ -90,8 +90,7 @@ func (m Mask) Text(text string) string {
 
 // Error returns an error of an HTTP client without the request's URL and secrets.
 func (m Mask) Error(err error) error {
-	var withURL *url.Error
-	if errors.As(err, &withURL) {
+	if withURL, ok := errors.AsType[*url.Error](err); ok {
 		err = withURL.Err
 	}
 	return masked{err, m.Text(err.Error())}

@@ -112,8 +112,7 @@ func (s *sender) drain(ctx context.Context) {
 
 // requestedPause returns how long the receiver wants no requests.
 func requestedPause(err error) time.Duration {
-	var status *sink.StatusError
-	if errors.As(err, &status) {
+	if status, ok := errors.AsType[*sink.StatusError](err); ok {
 		return status.RetryAfter
 	}
 	return 0

@@ -9,7 +9,6 @@ import (
 	coordinationv1 "k8s.io/api/coordination/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
-	"k8s.io/utils/ptr"
 
 	"github.com/bulkhead-firewall/bulkhead/internal/restclient"
 	"github.com/bulkhead-firewall/bulkhead/internal/servicegraph"
@@ -32,8 +31,8 @@ func (w *Writer) confirm(ctx context.Context, at time.Time) error {
 		TypeMeta:   metav1.TypeMeta{APIVersion: "coordination.k8s.io/v1", Kind: "Lease"},
 		ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Name: name, OwnerReferences: owners},
 		Spec: coordinationv1.LeaseSpec{
-			RenewTime:            ptr.To(metav1.NewMicroTime(at)),
-			LeaseDurationSeconds: ptr.To(int32(confirmedFor / time.Second)),
+			RenewTime:            new(metav1.NewMicroTime(at)),
+			LeaseDurationSeconds: new(int32(confirmedFor / time.Second)),
 		},
 	}
 	return w.kubernetes.Client().Do(ctx, restclient.Request{

@@ -30,8 +30,7 @@ func Register[Q, A any](h *Hub, name string, local func(context.Context, Q) (A, 
 		ctx, cancel := context.WithTimeout(ctx, Deadline)
 		defer cancel()
 		r.Value, err = local(ctx, q)
-		var apiErr *api.Error
-		if errors.As(err, &apiErr) {
+		if apiErr, ok := errors.AsType[*api.Error](err); ok {
 			r.Error = apiErr
 		} else if err != nil {
 			r.Error = api.Errorf(api.Internal, "%v", err)

@@ -27,8 +27,7 @@ func (c *Member) ClusterKeys(ctx context.Context, o api.KeyOrder) (api.KeyReport
 	if errors.Is(err, gossip.ErrNotEncrypted) {
 		return api.KeyReport{}, api.Errorf(api.Conflict, "%v", err)
 	}
-	var apiErr *api.Error
-	if errors.As(err, &apiErr) {
+	if _, ok := errors.AsType[*api.Error](err); ok {
 		return api.KeyReport{}, err
 	}
 	out := api.KeyReport{Nodes: []api.NodeKeys{}}

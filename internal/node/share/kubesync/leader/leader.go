@@ -132,7 +132,7 @@ func (e *Elector) claim(lease *coordinationv1.Lease, at time.Time) {
 		spec.AcquireTime = &now
 	}
 	spec.RenewTime = &now
-	spec.LeaseDurationSeconds = ptr.To(int32(term / time.Second))
+	spec.LeaseDurationSeconds = new(int32(term / time.Second))
 	lease.APIVersion = "coordination.k8s.io/v1"
 	lease.Kind = "Lease"
 }
