@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
+	"k8s.io/apimachinery/pkg/api/validate/content"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/util/validation"
 
 	"github.com/bulkhead-firewall/bulkhead/internal/naming"
 )
@@ -63,7 +63,7 @@ func isCandidate(key, value string) bool {
 	if naming.PerWorkload[key] || naming.IsPlacement(key) || IsDerivedLabel(key) {
 		return false
 	}
-	return len(validation.IsQualifiedName(key)) == 0 && len(validation.IsValidLabelValue(value)) == 0
+	return len(content.IsLabelKey(key)) == 0 && len(content.IsLabelValue(value)) == 0
 }
 
 // stableLabels returns the labels of a service that identify no version, role, member, run or node.

@@ -90,11 +90,12 @@ func workload(p *corev1.Pod, ns identity.Labels) identity.Workload {
 		Labels:          identity.Labels(p.Labels),
 		NamespaceLabels: ns,
 		Service:         identity.ServiceOfPod(p.Namespace, p.Name, owner(p), identity.Labels(p.Labels), nil),
-		ServiceAccount:  identity.AccountNamed(cmp.Or(p.Spec.ServiceAccountName, p.Spec.DeprecatedServiceAccount)),
-		HostNetwork:     p.Spec.HostNetwork,
-		Operated:        isOperator(owner(p).Kind),
-		Unready:         slices.ContainsFunc(p.Status.Conditions, notReady),
-		Source:          identity.SourceInventory,
+		//lint:ignore SA1019 the API server still accepts the old field in manifests
+		ServiceAccount: identity.AccountNamed(cmp.Or(p.Spec.ServiceAccountName, p.Spec.DeprecatedServiceAccount)),
+		HostNetwork:    p.Spec.HostNetwork,
+		Operated:       isOperator(owner(p).Kind),
+		Unready:        slices.ContainsFunc(p.Status.Conditions, notReady),
+		Source:         identity.SourceInventory,
 	}
 	w.Ports, w.HostPorts = containerPorts(p)
 	w.ProbePorts = probePorts(p)

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
+	"k8s.io/apimachinery/pkg/api/validate/content"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/util/validation"
 )
 
 // selector validates a label selector as the API server does (k8s.io/apimachinery/pkg/apis/meta/v1/validation).
@@ -16,17 +16,17 @@ func (c *checker) selector(path string, s *metav1.LabelSelector) {
 			continue
 		}
 		at := fmt.Sprintf("%s.matchLabels[%s]", path, key)
-		if m := validation.IsQualifiedName(key); len(m) > 0 {
+		if m := content.IsLabelKey(key); len(m) > 0 {
 			c.add(at, "label %q: %s", key, firstMessage(m))
 		}
-		if m := validation.IsValidLabelValue(s.MatchLabels[key]); len(m) > 0 {
+		if m := content.IsLabelValue(s.MatchLabels[key]); len(m) > 0 {
 			c.add(at, "value %q of label %q: %s", s.MatchLabels[key], key, firstMessage(m))
 		}
 	}
 	operators := []string{"In", "NotIn", "Exists", "DoesNotExist"}
 	for i, e := range s.MatchExpressions {
 		at := fmt.Sprintf("%s.matchExpressions[%d]", path, i)
-		if m := validation.IsQualifiedName(e.Key); len(m) > 0 {
+		if m := content.IsLabelKey(e.Key); len(m) > 0 {
 			c.add(at+".key", "label %q: %s", e.Key, firstMessage(m))
 		}
 		switch op := string(e.Operator); {
@@ -41,7 +41,7 @@ func (c *checker) selector(path string, s *metav1.LabelSelector) {
 			if isSimpleName(v) {
 				continue
 			}
-			if m := validation.IsValidLabelValue(v); len(m) > 0 {
+			if m := content.IsLabelValue(v); len(m) > 0 {
 				c.add(fmt.Sprintf("%s.values[%d]", at, j), "value %q of label %q: %s", v, e.Key, firstMessage(m))
 			}
 		}
@@ -51,7 +51,7 @@ func (c *checker) selector(path string, s *metav1.LabelSelector) {
 // isSimpleName reports whether s is valid both as a label key and as a label value. It is a fast path that avoids the
 // regular expressions of package validation for most selectors.
 func isSimpleName(s string) bool {
-	return isPlain(s) && len(s) <= validation.LabelValueMaxLength && isAlphanumeric(s[len(s)-1]) && !strings.Contains(s, "/")
+	return isPlain(s) && len(s) <= content.LabelValueMaxLength && isAlphanumeric(s[len(s)-1]) && !strings.Contains(s, "/")
 }
 
 // isSimpleKey reports whether s is a simple name, optionally after a domain of lowercase letters and a slash.

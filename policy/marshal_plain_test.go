@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"go.yaml.in/yaml/v3"
-	"k8s.io/apimachinery/pkg/util/validation"
+	"k8s.io/apimachinery/pkg/api/validate/content"
 
 	"github.com/bulkhead-firewall/bulkhead/internal/testkit/testseed"
 )
@@ -73,7 +73,7 @@ func TestSimpleLabelsAreValid(t *testing.T) {
 		for range r.IntN(6) {
 			s += parts[r.IntN(len(parts))]
 		}
-		if isSimpleKey(s) && validation.IsQualifiedName(s) != nil || isSimpleName(s) && validation.IsValidLabelValue(s) != nil {
+		if isSimpleKey(s) && content.IsLabelKey(s) != nil || isSimpleName(s) && content.IsLabelValue(s) != nil {
 			t.Fatalf("%q is not checked, and not valid", s)
 		}
 	}

@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"github.com/sassoftware/go-rpmutils"
-	"k8s.io/apimachinery/pkg/util/validation"
+	"k8s.io/apimachinery/pkg/api/validate/content"
 )
 
 // TestEveryCommitIsAnUpgrade releases each commit of a small repository. They all have the same time.
@@ -60,7 +60,7 @@ func TestEveryCommitIsAnUpgrade(t *testing.T) {
 		if err != nil || string(reported) != r.version || (r.version == commit.next) != commit.tagged {
 			t.Errorf("%+v: the release is %s, and its program reports %s, %v", commit, r.version, reported, err)
 		}
-		if problems := validation.IsValidLabelValue(r.tag()); problems != nil {
+		if problems := content.IsLabelValue(r.tag()); problems != nil {
 			t.Errorf("%s: %v", r.tag(), problems)
 		}
 		after := artifactsOf(t, r)

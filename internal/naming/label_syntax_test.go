@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"k8s.io/apimachinery/pkg/util/validation"
+	"k8s.io/apimachinery/pkg/api/validate/content"
 )
 
 func TestSyntaxIsThatOfKubernetes(t *testing.T) {
@@ -21,10 +21,10 @@ func TestSyntaxIsThatOfKubernetes(t *testing.T) {
 	}
 
 	for _, text := range texts {
-		if want := text != "" && len(validation.IsValidLabelValue(text)) == 0; Selectable(text) != want {
+		if want := text != "" && len(content.IsLabelValue(text)) == 0; Selectable(text) != want {
 			t.Errorf("value %q: want %t", text, want)
 		}
-		if want := len(validation.IsQualifiedName(text)) == 0; isLabelKey(text) != want {
+		if want := len(content.IsLabelKey(text)) == 0; isLabelKey(text) != want {
 			t.Errorf("key %q: want %t", text, want)
 		}
 	}

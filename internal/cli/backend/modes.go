@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"k8s.io/apimachinery/pkg/api/validate/content"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/validation"
 
@@ -60,7 +61,7 @@ func (b *Cluster) planModes(ctx context.Context, p *plan, r api.ApplyRequest) (e
 	current, _ := b.daemon.Modes(ctx) // annotations must also be writable while no daemon answers
 	for _, service := range services {
 		namespace, name, _ := strings.Cut(service, "/")
-		if problems := validation.IsQualifiedName(kube.ModeAnnotationPrefix + name); len(problems) > 0 {
+		if problems := content.IsLabelKey(kube.ModeAnnotationPrefix + name); len(problems) > 0 {
 			return api.Errorf(api.BadRequest, "service %s: an annotation cannot have this name: %s", service, problems[0])
 		}
 		p.labels = append(p.labels, api.ModeLabel{Namespace: namespace, Service: name, Mode: mode})

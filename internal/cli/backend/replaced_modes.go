@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"k8s.io/apimachinery/pkg/util/validation"
+	"k8s.io/apimachinery/pkg/api/validate/content"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
@@ -133,7 +133,7 @@ func (p *plan) replaceModes(live *object, rows []api.ServiceMode, limit policy.M
 	}
 
 	for _, service := range slices.Sorted(maps.Keys(stricter)) {
-		if problems := validation.IsQualifiedName(replacedPrefix + service); len(problems) > 0 {
+		if problems := content.IsLabelKey(replacedPrefix + service); len(problems) > 0 {
 			p.warnings = append(p.warnings, fmt.Sprintf("only undo restores the mode of %s/%s, because an annotation cannot have this name",
 				live.Name, service))
 			continue

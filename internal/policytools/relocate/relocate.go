@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"k8s.io/apimachinery/pkg/api/validate/content"
 	"k8s.io/apimachinery/pkg/util/validation"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
@@ -85,7 +86,7 @@ func (m Map) resolve(p inputNames) (*mapper, error) {
 			return nil, fmt.Errorf("%s is both a source and a target", to)
 		case p.namespaces[from] && len(validation.IsDNS1123Label(to)) == 0:
 			out.namespaces[from] = to
-		case p.projects[from] && !p.namespaces[from] && len(validation.IsValidLabelValue(to)) == 0:
+		case p.projects[from] && !p.namespaces[from] && len(content.IsLabelValue(to)) == 0:
 			out.projects[from] = to
 		case p.namespaces[from] || p.projects[from]:
 			return nil, fmt.Errorf("%q is not a valid name", to)

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strings"
 
+	"k8s.io/apimachinery/pkg/api/validate/content"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/util/validation"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/directory"
@@ -29,7 +29,7 @@ func (m Map) serviceRename() (r serviceRename, _ error) {
 		r.project, r.from, _ = strings.Cut(from, "/")
 		project, r.to, _ = strings.Cut(to, "/")
 	}
-	if len(m) > 1 || project != r.project || r.from == "" || r.to == "" || len(validation.IsValidLabelValue(r.to)) > 0 {
+	if len(m) > 1 || project != r.project || r.from == "" || r.to == "" || len(content.IsLabelValue(r.to)) > 0 {
 		return r, fmt.Errorf("to rename a service, give only one --map, such as %s/web=%[1]s/front", r.project)
 	}
 	return r, nil

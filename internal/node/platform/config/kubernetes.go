@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"go.yaml.in/yaml/v3"
-	"k8s.io/apimachinery/pkg/util/validation"
+	"k8s.io/apimachinery/pkg/api/validate/content"
 )
 
 // Kubernetes is the kubernetes section of the configuration.
@@ -52,7 +52,7 @@ func (c *Kubernetes) check(reject func(key, format string, args ...any)) {
 		reject("kubernetes.daemonSet", "%q: want NAMESPACE/NAME", c.DaemonSet)
 	case c.Webhook != "" && c.DaemonSet == "":
 		reject("kubernetes.webhook", "needs kubernetes.daemonSet, after which its Secret and Service are named")
-	case c.StartupTaint != "" && len(validation.IsQualifiedName(c.StartupTaint)) > 0:
+	case c.StartupTaint != "" && len(content.IsLabelKey(c.StartupTaint)) > 0:
 		reject("kubernetes.startupTaint", "%q: want only the key of a taint, such as bulkhead.dev/not-ready", c.StartupTaint)
 	case c.StartupTaint != "" && c.CNIConfDir == "":
 		reject("kubernetes.startupTaint", "needs kubernetes.cniConfDir, to check that the CNI plugin is chained")
