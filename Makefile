@@ -314,7 +314,7 @@ lint: ## gofmt, go.mod, vet, staticcheck, incomplete switches, functions that no
 	@test -z "$$(gofmt -l $$(git ls-files '*.go'))" || { gofmt -l $$(git ls-files '*.go'); echo "not formatted; run: gofmt -w"; exit 1; }
 	for module in . deploy/release test/ui test/bench/plot; do \
 	  (cd $$module; go mod tidy -diff; go vet -tags $(LINT_TAGS) ./...; go run $(STATICCHECK) -tags $(LINT_TAGS) ./...); done
-	go run $(EXHAUSTIVE) -explicit-exhaustive-switch -test=false $$(git grep -l '^\s*//exhaustive:enforce' -- '*.go' | xargs dirname | sort -u | sed 's|^|./|')
+	go run $(EXHAUSTIVE) -e -test=false $$(git grep -l '^\s*//exhaustive:enforce' -- '*.go' | xargs dirname | sort -u | sed 's|^|./|')
 	@go run $(DEADCODE) -test ./... >.cache/dead.txt
 	@! grep -vE '/(deprecated|config_names|aliases)\.go:' .cache/dead.txt || { echo "nothing calls these: remove them, or move what programs outside may call to deprecated.go"; exit 1; }
 

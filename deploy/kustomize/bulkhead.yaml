@@ -3100,55 +3100,6 @@ spec:
       - {name: cni-conf, hostPath: {path: /etc/cni/net.d, type: DirectoryOrCreate}}
       - {name: cni-bin, hostPath: {path: /opt/cni/bin, type: DirectoryOrCreate}}
 ---
-# RBAC cannot limit a patch to certain fields. Without this policy, a daemon could make the webhook match any object.
-apiVersion: admissionregistration.k8s.io/v1
-kind: ValidatingAdmissionPolicy
-metadata:
-  name: bulkhead-webhook
-  labels:
-    app.kubernetes.io/name: bulkhead
-    app.kubernetes.io/version: "dev"
-spec:
-  failurePolicy: Fail
-  matchConstraints:
-    resourceRules:
-    - {apiGroups: [admissionregistration.k8s.io], apiVersions: [v1], resources: [validatingwebhookconfigurations], operations: [UPDATE]}
-  matchConditions:
-  - name: bulkhead
-    expression: request.userInfo.username == 'system:serviceaccount:bulkhead-system:bulkhead'
-  validations:
-  - expression: >-
-      size(object.webhooks) == size(oldObject.webhooks) && object.webhooks.all(w, oldObject.webhooks.exists(o, w.name == o.name
-      && w.?rules == o.?rules
-      && w.?failurePolicy == o.?failurePolicy
-      && w.?matchPolicy == o.?matchPolicy
-      && w.?namespaceSelector == o.?namespaceSelector
-      && w.?objectSelector == o.?objectSelector
-      && w.?matchConditions == o.?matchConditions
-      && w.?sideEffects == o.?sideEffects
-      && w.?timeoutSeconds == o.?timeoutSeconds
-      && w.?admissionReviewVersions == o.?admissionReviewVersions
-      && w.?clientConfig.?url == o.?clientConfig.?url
-      && w.?clientConfig.?service.?namespace == o.?clientConfig.?service.?namespace
-      && w.?clientConfig.?service.?name == o.?clientConfig.?service.?name
-      && w.?clientConfig.?service.?port == o.?clientConfig.?service.?port))
-      && object.metadata.?labels == oldObject.metadata.?labels
-      && object.metadata.?annotations == oldObject.metadata.?annotations
-      && object.metadata.?finalizers == oldObject.metadata.?finalizers
-      && object.metadata.?ownerReferences == oldObject.metadata.?ownerReferences
-    message: Bulkhead may change only the certificate and the path of its webhook
----
-apiVersion: admissionregistration.k8s.io/v1
-kind: ValidatingAdmissionPolicyBinding
-metadata:
-  name: bulkhead-webhook
-  labels:
-    app.kubernetes.io/name: bulkhead
-    app.kubernetes.io/version: "dev"
-spec:
-  policyName: bulkhead-webhook
-  validationActions: [Deny]
----
 # The webhook only warns. The elected daemon adds caBundle and service.path.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingWebhookConfiguration
@@ -3223,3 +3174,52 @@ webhooks:
   - {apiGroups: [coordination.k8s.io], apiVersions: [v1], resources: [leases], operations: [CREATE]}
   objectSelector:
     matchLabels: {bulkhead.dev/reachability: "true"}
+---
+# RBAC cannot limit a patch to certain fields. Without this policy, a daemon could make the webhook match any object.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: bulkhead-webhook
+  labels:
+    app.kubernetes.io/name: bulkhead
+    app.kubernetes.io/version: "dev"
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    resourceRules:
+    - {apiGroups: [admissionregistration.k8s.io], apiVersions: [v1], resources: [validatingwebhookconfigurations], operations: [UPDATE]}
+  matchConditions:
+  - name: bulkhead
+    expression: request.userInfo.username == 'system:serviceaccount:bulkhead-system:bulkhead'
+  validations:
+  - expression: >-
+      size(object.webhooks) == size(oldObject.webhooks) && object.webhooks.all(w, oldObject.webhooks.exists(o, w.name == o.name
+      && w.?rules == o.?rules
+      && w.?failurePolicy == o.?failurePolicy
+      && w.?matchPolicy == o.?matchPolicy
+      && w.?namespaceSelector == o.?namespaceSelector
+      && w.?objectSelector == o.?objectSelector
+      && w.?matchConditions == o.?matchConditions
+      && w.?sideEffects == o.?sideEffects
+      && w.?timeoutSeconds == o.?timeoutSeconds
+      && w.?admissionReviewVersions == o.?admissionReviewVersions
+      && w.?clientConfig.?url == o.?clientConfig.?url
+      && w.?clientConfig.?service.?namespace == o.?clientConfig.?service.?namespace
+      && w.?clientConfig.?service.?name == o.?clientConfig.?service.?name
+      && w.?clientConfig.?service.?port == o.?clientConfig.?service.?port))
+      && object.metadata.?labels == oldObject.metadata.?labels
+      && object.metadata.?annotations == oldObject.metadata.?annotations
+      && object.metadata.?finalizers == oldObject.metadata.?finalizers
+      && object.metadata.?ownerReferences == oldObject.metadata.?ownerReferences
+    message: Bulkhead may change only the certificate and the path of its webhook
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: bulkhead-webhook
+  labels:
+    app.kubernetes.io/name: bulkhead
+    app.kubernetes.io/version: "dev"
+spec:
+  policyName: bulkhead-webhook
+  validationActions: [Deny]
