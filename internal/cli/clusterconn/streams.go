@@ -100,5 +100,7 @@ func (s *streams) retire() {
 	s.conn.SetDoNotReuse()
 	if s.conn.State().StreamsActive == 0 {
 		s.conn.Close()
+		return
 	}
+	go func() { _ = s.conn.Shutdown(context.Background()) }() // ends with the last connection, or with the tunnel
 }

@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/bulkhead-firewall/bulkhead/internal/testkit/wait"
 	"github.com/bulkhead-firewall/bulkhead/kube/live/livetest"
 )
 
@@ -87,6 +88,28 @@ func TestConnectionsShareATunnel(t *testing.T) {
 				running.Wait()
 			}
 		})
+	}
+}
+
+func TestRetiredTunnelEndsWithItsLastConnection(t *testing.T) {
+	run := tunnelTo(echo(t, "a"), "v2")
+	var ended atomic.Bool
+	c := clientOf(t, map[string]container{"a": func(stdin io.Reader, stdout, stderr io.Writer) {
+		defer ended.Store(true)
+		run(stdin, stdout, stderr)
+	}})
+	open, err := c.Get("http://daemon/endless")
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	c.CloseIdleConnections()
+	if _, err := io.CopyN(io.Discard, open.Body, tunnelWindow); err != nil {
+		t.Fatalf("the open connection has failed: %v", err)
+	}
+	open.Body.Close()
+	if !wait.Within(silence/2, ended.Load) {
+		t.Error("the tunnel is still open")
 	}
 }
 
