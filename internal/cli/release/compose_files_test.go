@@ -34,6 +34,8 @@ func TestComposeFiles(t *testing.T) {
 		"further service":    {files: []string{"compose.yaml=" + base, "deploy/db.yaml=" + other}, want: "shop(api= db=)"},
 		"new name":           {files: []string{"compose.yaml=name: a\n" + base, "prod.yaml=name: b\n" + complete}, want: "b(api=1)"},
 		"job":                {files: []string{"compose.yaml=" + other + job, "+a.env=A=1"}, want: "shop(backup=1 db=)"},
+		"a bare dash":        {files: []string{"compose.yaml=services: {api: {image: api, command: [wget, -qO, -, db]}}"}, want: "shop(api=)"},
+		"a rule in .env":     {files: []string{"compose.yaml=" + uses, "+.env========\nVALUE=1"}, want: "shop(api=1)"},
 		"only a job":         {files: []string{"compose.yaml=" + job, "+a.env=A=1"}, want: "shop(backup=1)"},
 		"override of a job": {files: []string{"compose.yaml=" + job, "+a.env=A=1", "prod.yaml=jobs: {backup: {environment: [A=2]}}"},
 			want: "shop(backup=2)"},
