@@ -35,7 +35,7 @@ type follower struct {
 	err    error     // error of the latest request, or nil
 }
 
-// errListFirst makes a reflector send a list request. With the feature gate WatchListClient, it first asks for a watch that
+// errListFirst makes a reflector send a list request. It first asks for a watch that
 // begins with all objects. That would bypass [follower.list], which detects undefined kinds and streams to the store.
 var errListFirst = errors.New("a watch cannot replace the list")
 

@@ -19,8 +19,6 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 	utilruntime "k8s.io/apimachinery/pkg/util/runtime"
 	"k8s.io/apimachinery/pkg/watch"
-	"k8s.io/client-go/features"
-	featuretest "k8s.io/client-go/features/testing"
 	"k8s.io/client-go/tools/cache"
 
 	"github.com/bulkhead-firewall/bulkhead/internal/testkit/wait"
@@ -93,12 +91,6 @@ const deny = `apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata: {name: deny, namespace: shop, uid: u2, annotations: {kubectl.kubernetes.io/last-applied-configuration: "{}", team: a}}
 spec: {podSelector: {}, newField: 1}`
-
-// An environment variable can turn this gate off.
-func TestFollowsWithoutWatchList(t *testing.T) {
-	featuretest.SetFeatureDuringTest(t, features.WatchListClient, false)
-	TestFollows(t)
-}
 
 func TestFollows(t *testing.T) {
 	server := &livetest.Server{}

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"slices"
 	"strconv"
 	"strings"
@@ -110,7 +111,9 @@ func (r *probeReader) errorf(offset int64, format string, args ...any) error {
 
 func (r *probeReader) syntax(err error) error {
 	offset := int64(len(r.data))
-	if syntaxErr, ok := errors.AsType[*json.SyntaxError](err); ok {
+	// Decoder.More reports the end of the file as a syntax error, while Decode tells them apart.
+	isTruncated := errors.Is(json.NewDecoder(bytes.NewReader(r.data)).Decode(new(json.RawMessage)), io.ErrUnexpectedEOF)
+	if syntaxErr, ok := errors.AsType[*json.SyntaxError](err); ok && !isTruncated {
 		offset = max(syntaxErr.Offset-1, 0)
 	} else {
 		err = errors.New("the file ends within the array of probes")

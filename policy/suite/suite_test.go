@@ -177,6 +177,16 @@ func TestProbePorts(t *testing.T) {
 	}
 }
 
+func TestTruncatedProbes(t *testing.T) {
+	const probe = `{"client": "a/b", "server": "a/c", "port": 80}`
+	for _, text := range []string{"[\n", "[" + probe + "\n", "[" + probe + ",\n", "[\n" + probe[:20]} {
+		const want = "p:2: the file ends within the array of probes"
+		if _, err := ParseProbes("p", []byte(text)); fmt.Sprint(err) != want {
+			t.Errorf("%q: got %v, want %s", text, err, want)
+		}
+	}
+}
+
 // Parse reads the output of Marshal as the same tests, whatever names they contain.
 func TestMarshalRoundTrip(t *testing.T) {
 	f := File{Name: "1e3", Tests: []Test{

@@ -33,7 +33,8 @@ func parsePods(values []string) ([]policy.Peer, error) {
 	for _, text := range values {
 		namespace, selector, _ := strings.Cut(text, "/")
 		pods, err := metav1.ParseToLabelSelector(selector)
-		if err != nil || namespace == "" || !strings.Contains(selector, "=") {
+		hasValue := strings.Contains(selector, "=") && !strings.Contains(selector, "!=") // a negation selects all other pods
+		if err != nil || namespace == "" || !hasValue {
 			return nil, fmt.Errorf("%q: want NAMESPACE/KEY=VALUE, such as gateway/app=envoy", text)
 		}
 		namespaces := &metav1.LabelSelector{MatchLabels: map[string]string{corev1.LabelMetadataName: namespace}}
