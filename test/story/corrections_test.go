@@ -116,6 +116,12 @@ func TestCorrectionsTellNearMisses(t *testing.T) {
 		quarantine := typed("quarantine shop/db --yes", `{"clients":["`+former+`"]}`)
 		return difference{subject: ".clients[]", got: "shop/web", previous: quarantine, current: quarantine}
 	}
+	withoutRename := func(listed string) difference {
+		show := typed("alerts show abc123", "{}")
+		a := decodeAs[listedAlert](object{"kind": "unprotected", "id": "def456", "client": object{"service": listed}})
+		omitted := object{"kind": "unprotected", "id": "abc123", "client": object{"service": "shop/new"}}
+		return difference{subject: "[]", want: omitted, currentAlerts: []listedAlert{a}, previous: show, current: show}
+	}
 
 	for _, c := range []struct {
 		name     string
@@ -127,6 +133,8 @@ func TestCorrectionsTellNearMisses(t *testing.T) {
 		{"the service counts as done", withoutBlockers("", ""), false},
 		{"the warning about a rename", warning("to carry the policies over, run a command"), true},
 		{"another warning", warning("the disk is full"), false},
+		{"the rename has its own ID", withoutRename("shop/new"), true},
+		{"the rename has no alert", withoutRename("shop/db"), false},
 		{"the quarantine hid its clients", withClient("shop/db"), true},
 		{"the quarantine had other clients", withClient("shop/api"), false},
 		{"the call is acknowledged", withoutDenial(call{"shop/web", "shop/db", 5432}), true},

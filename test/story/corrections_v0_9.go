@@ -232,6 +232,19 @@ var correctionsOfV09 = []*correction{
 		},
 	},
 	{
+		since: "v0.9.0", commands: "`alerts show`, `alerts ack`",
+		result: "The alert about a renamed service has its own ID. It used to share the ID of that service's alerts about calls.",
+		explains: func(d difference) bool {
+			if !d.in("alerts show") || d.subject != "[]" || d.got != nil {
+				return false
+			}
+			omitted := decodeAs[listedAlert](d.want)
+			return omitted.Kind == "unprotected" && slices.ContainsFunc(d.currentAlerts, func(a listedAlert) bool {
+				return a.Kind == omitted.Kind && a.Client.Service == omitted.Client.Service && a.ID != omitted.ID
+			})
+		},
+	},
+	{
 		since: "v0.9.0", commands: "`protect`",
 		result: "If only the name of a service suggests that it is a run of a job, it asks the question `ended`. It used to skip such a service, or write a policy for it.",
 	},
