@@ -6,7 +6,7 @@ require (
 	github.com/agext/levenshtein v1.2.3
 	github.com/cilium/ebpf v0.22.0
 	github.com/cloudevents/sdk-go/v2 v2.16.2
-	github.com/compose-spec/compose-go/v2 v2.16.2 // v2.17 rejects files that earlier releases of Bulkhead read, such as "command: [cat, -]"
+	github.com/compose-spec/compose-go/v2 v2.16.2 // v2.18 rejects files that earlier releases of Bulkhead read, such as "command: [cat, -]"
 	github.com/containerd/containerd/api v1.12.0
 	github.com/containerd/nri v0.12.5
 	github.com/containerd/ttrpc v1.2.10

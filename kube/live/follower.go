@@ -35,8 +35,8 @@ type follower struct {
 	err    error     // error of the latest request, or nil
 }
 
-// errListFirst makes a reflector send a list request. It first asks for a watch that
-// begins with all objects. That would bypass [follower.list], which detects undefined kinds and streams to the store.
+// errListFirst makes a reflector send a list request. A reflector first asks for a watch that begins with all objects. That
+// would bypass [follower.list], which detects undefined kinds and streams to the store.
 var errListFirst = errors.New("a watch cannot replace the list")
 
 // run lists and watches one kind until ctx ends.
