@@ -85,6 +85,7 @@ func (p *player) lose(args []string) {
 		return
 	}
 	if args[1] == "pod-label" {
+		c.labelFirstDeployment(args[0], "") // the daemon has to see the template while the service is protected
 		time.Sleep(newServiceDelay)
 	}
 
@@ -250,7 +251,7 @@ func (c *cluster) labelFirstDeployment(project, suffix string) {
 	o["spec"] = object{
 		"selector": object{"matchLabels": object{"tier": s.tier}},
 		"template": object{
-			"metadata": object{"labels": object{"app": s.app + suffix, "tier": s.tier}},
+			"metadata": object{"labels": object{"app": s.app + suffix, "tier": s.tier, "app.kubernetes.io/version": "1"}},
 			"spec":     object{"containers": []object{{"name": "main", "image": "main"}}},
 		},
 	}

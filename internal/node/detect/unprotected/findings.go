@@ -2,6 +2,7 @@ package unprotected
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"time"
 
@@ -67,73 +68,86 @@ func (w *Watcher) findings(ctx context.Context, s *state.State, running members)
 	}
 
 	for sub, r := range w.records {
-		// An alert about a loss stays open while its subject is stopped, because the next workload would lack the same.
-		runs := len(running[sub]) > 0
-		if !runs && r.Alert.Kind != kindLost {
+		if !w.isExamined(ctx, s, sub, running) {
 			if l := w.lapses[sub]; l != nil {
 				l.pause(now)
 			}
 			continue
 		}
 
-		workloads := running.workloadsOf(s, sub)
-		f := finding{subject: sub, workloads: workloads}
-		if r.Parts != 0 && workloads != nil {
-			f.now = protectionOf(s, sub, workloads)
+		f := finding{subject: sub, workloads: running.workloadsOf(s, sub)}
+		if r.Parts != 0 && f.workloads != nil {
+			f.now = r.protectionIn(s, sub, f.workloads...)
 			f.lost = r.Parts &^ f.now.active()
 		}
+		isDue := true
 		switch {
 		case f.lost != 0:
 			f.kind = kindLost
-			w.readCommands(ctx, read, sub, current)
-			w.noteUntried(f, current)
+			isDue = w.examineLoss(ctx, read, &f, current)
 		case renames[sub.Service] != nil && sub.quarantine == "" && !r.Accepted:
 			f.kind, f.rename = kindRenamed, renames[sub.Service]
 		case r.Stray && !isDecided(s, sub.Service):
 			f.kind = kindNew
+			isDue = w.hasLasted(f)
 		default:
 			continue
 		}
 
-		if f.kind != kindRenamed && !w.hasLasted(f) {
-			waiting = true
-			continue
-		}
-		if f.kind == kindLost {
-			declared, deleted := w.declared(ctx, read, f, s.Policies.Set)
-			declared &= f.lost
-			if declared != 0 {
-				w.accept(sub, r.Parts&^declared, deleted...)
-				f.lost &^= declared
-			}
-
-			// The time before the remaining causes does not count, because their command may not be recorded yet.
-			l := w.lapseOf(sub)
-			f.began, f.causes = l.causesOf(f.lost)
-			l.since = ordered.Later(l.since, f.began)
-			if f.lost != 0 && !w.hasLasted(f) {
-				waiting = true
-				continue
-			}
-			r = w.records[sub]
-			if f.lost&^f.now.written&^r.Missing != 0 {
-				r.Missing |= f.lost &^ f.now.written
-				w.put(sub, r)
-			}
-		}
-		f.scope = scopeOf(s, sub)
-		if f.kind != kindLost || f.lost != 0 {
+		waiting = waiting || !isDue
+		if isDue && (f.kind != kindLost || f.lost != 0) {
+			f.scope = scopeOf(s, sub)
 			found = append(found, f)
 		}
 	}
 
-	for sub := range w.lapses {
-		if _, known := w.records[sub]; !known {
-			delete(w.lapses, sub)
-		}
-	}
+	maps.DeleteFunc(w.lapses, func(sub subject, _ *lapse) bool {
+		_, known := w.records[sub]
+		return !known
+	})
 	slices.SortFunc(found, func(a, b finding) int { return compareSubjects(a.subject, b.subject) })
 	return found, waiting
+}
+
+// isExamined reports whether a subject can have a finding. An alert about a loss stays open while its subject is stopped, because
+// the next workload would lack the same, and ends with the subject's deletion.
+func (w *Watcher) isExamined(ctx context.Context, s *state.State, sub subject, running members) bool {
+	r := w.records[sub]
+	if len(running[sub]) > 0 || r.Alert.Kind != kindLost {
+		return len(running[sub]) > 0
+	}
+	next := running.workloadsOf(s, sub)
+	return next == nil || !(relabeler{w, s}).isDeleted(ctx, r, next[0])
+}
+
+// examineLoss removes the parts that commands have declared from a finding and from its record, and adds the causes of the rest.
+// It reports false while the loss is too recent for that.
+func (w *Watcher) examineLoss(ctx context.Context, read journals, f *finding, current *comparison) (isDue bool) {
+	w.readCommands(ctx, read, f.subject, current)
+	w.noteUntried(*f, current)
+	if !w.hasLasted(*f) {
+		return false
+	}
+
+	declared, deleted := w.declared(ctx, read, *f, current.set)
+	if declared &= f.lost; declared != 0 {
+		w.accept(f.subject, w.records[f.subject].Parts&^declared, deleted...)
+		f.lost &^= declared
+	}
+
+	// The time before the remaining causes does not count, because their command may not be recorded yet.
+	l := w.lapseOf(f.subject)
+	f.began, f.causes = l.causesOf(f.lost)
+	l.since = ordered.Later(l.since, f.began)
+	if f.lost != 0 && !w.hasLasted(*f) {
+		return false
+	}
+
+	if r := w.records[f.subject]; f.lost&^f.now.written&^r.Missing != 0 {
+		r.Missing |= f.lost &^ f.now.written
+		w.put(f.subject, r)
+	}
+	return true
 }
 
 // isDecided reports whether a mode that blocks nothing was set for a service itself.

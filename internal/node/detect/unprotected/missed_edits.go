@@ -133,7 +133,7 @@ func (w *Watcher) catchUp(s *state.State, running members) {
 			continue
 		}
 		workloads := running.workloadsOf(s, sub)
-		if workloads == nil || r.Parts&^protectionOf(s, sub, workloads).active() != 0 {
+		if workloads == nil || r.lostBy(s, sub, r.withStandIns(workloads)...) != 0 {
 			l := w.lapseOf(sub)
 			r.Untried, l.wasUntried, l.narrowed = true, true, true
 			w.put(sub, r)

@@ -27,8 +27,9 @@ type reads struct {
 
 // controllers are those of a namespace.
 type controllers struct {
-	list []state.Controller
-	pods map[string]identity.Labels // before the list was read, by ID
+	list   []state.Controller
+	isRead bool
+	pods   map[string]identity.Labels // before the list was read, by ID
 }
 
 func (r *reads) expire(now time.Time) {
@@ -49,23 +50,23 @@ func (w *Watcher) objectHistory(ctx context.Context) api.ObjectHistory {
 
 // controllersNear returns the controllers in the namespace of a pod. They are read after the pod got its labels, because an
 // earlier template does not show where those come from.
-func (l relabeler) controllersNear(ctx context.Context, x *identity.Workload) []state.Controller {
+func (l relabeler) controllersNear(ctx context.Context, x *identity.Workload) (_ []state.Controller, isRead bool) {
 	l.reads.expire(l.env.Now())
 	read := l.reads.controllers[x.Namespace]
 	if labels, isKnown := read.pods[x.ID]; isKnown && maps.Equal(labels, x.Labels) {
-		return read.list
+		return read.list, read.isRead
 	}
 
 	list, err := l.hooks.Controllers(ctx, x.Namespace)
 	if err != nil {
 		l.env.Log.Warn("controllers not read, so no command restores their labels", "namespace", x.Namespace, "err", err)
 	}
-	read = controllers{list, map[string]identity.Labels{}}
+	read = controllers{list, err == nil, map[string]identity.Labels{x.ID: x.Labels}}
 	for _, pod := range l.state.View.In(x.Namespace) {
 		read.pods[pod.ID] = pod.Labels
 	}
 	l.reads.controllers[x.Namespace] = read
-	return list
+	return read.list, read.isRead
 }
 
 // managerOf returns the tool for whose sake undo would refuse to revert the edit of a policy, or "". current is its text.

@@ -27,6 +27,21 @@ func TestOpenAlertReadsOnceAMinute(t *testing.T) {
 	}
 }
 
+func TestTemplatesAreReadOnlyForNewLabels(t *testing.T) {
+	r := newDeployment(t)
+	r.reads = 0
+	r.rollOut(nil)
+	r.stop()
+	r.start()
+	if r.pass(2 * time.Hour); r.reads != 0 {
+		t.Errorf("got %d reads for a rollout and a restart", r.reads)
+	}
+	r.rollOut(identity.Labels{"version": "2"})
+	if r.pass(2 * time.Hour); r.reads != 1 {
+		t.Errorf("got %d reads for a new label", r.reads)
+	}
+}
+
 func TestAdviceFollowsAChangeAtOnce(t *testing.T) {
 	r := newDeployment(t)
 	r.object("shop/db", "")

@@ -109,7 +109,7 @@ func (p protection) active() parts {
 	return p.written
 }
 
-func protectionOf(s *state.State, sub subject, workloads []*identity.Workload) protection {
+func protectionOf(s *state.State, sub subject, workloads ...*identity.Workload) protection {
 	if sub.quarantine != "" {
 		if s.Ordered.Sets()[sub.target()] == nil {
 			return protection{mode: policy.Enforce}
@@ -132,15 +132,13 @@ type record struct {
 	Written time.Time `json:"written"`
 	Since   time.Time `json:"since"` // of the following fields
 
-	Parts    parts     `json:"parts,omitempty"`
+	Parts    parts     `json:"parts,omitempty"`    // of any of its workloads; see expectedOf
 	Policies []string  `json:"policies,omitempty"` // that give them
 	ModeFrom string    `json:"modeFrom,omitempty"` // as in api.ModeOrigin
 	Until    time.Time `json:"until,omitzero"`     // the end of a quarantine
 
-	Labels identity.Labels `json:"labels,omitempty"` // that its pods had in common; only in Kubernetes
-
-	Controllers map[string]controllerRecord `json:"controllers,omitempty"` // by name; only if their protection differs
-	Pods        []podRecord                 `json:"pods,omitempty"`        // the recent ones; only with Controllers
+	labeling
+	grouping
 
 	// Untried is set during a loss if the policies may allow less than those that were last enforced.
 	Untried bool `json:"untried,omitempty"`
@@ -155,16 +153,36 @@ type record struct {
 	Alert episode `json:"alert,omitzero"` // that is open
 }
 
+// protectionIn returns what some workloads have in common, as far as it is expected of each. A part that one of them never had
+// counts as present.
+func (r record) protectionIn(s *state.State, sub subject, workloads ...*identity.Workload) protection {
+	if len(r.Groups) == 0 {
+		return protectionOf(s, sub, workloads...)
+	}
+	common := protection{^quarantined, policy.Enforce}
+	for _, x := range workloads {
+		if expected := r.expectedOf(x); expected != 0 {
+			p := protectionOf(s, sub, x)
+			common.written, common.mode = common.written&(p.written|r.Parts&^expected), min(common.mode, p.mode)
+		}
+	}
+	return common
+}
+
+// lostBy returns the recorded parts that some workloads lack.
+func (r record) lostBy(s *state.State, sub subject, workloads ...*identity.Workload) parts {
+	if r.Parts == 0 {
+		return 0
+	}
+	return r.Parts &^ r.protectionIn(s, sub, workloads...).active()
+}
+
 var recordRules = ledger.Rules[record]{
 	Merge: func(a, b record) record {
 		if a.Written.IsZero() {
 			return b
 		}
 		b.Policies = b.Policies[:min(len(b.Policies), maxPolicies)]
-		if len(b.Controllers) > maxControllers {
-			b.Controllers = nil
-		}
-		b.Pods = limitedPods(b.Pods)
 		return slices.MaxFunc([]record{a, b}, func(x, y record) int {
 			return cmp.Or(cmp.Compare(x.Version, y.Version), cmp.Compare(x.Parts, y.Parts), y.Written.Compare(x.Written),
 				cmp.Compare(len(x.Labels), len(y.Labels)), cmp.Compare(fmt.Sprint(x), fmt.Sprint(y)))

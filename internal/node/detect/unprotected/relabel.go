@@ -23,36 +23,6 @@ import (
 // A label is selected by the policies of its service and by those of the peers. Restoring it repairs all of them in one step,
 // while new policies would have to be learned and tried first.
 
-// maxLabelBytes limits the labels of a record, because the ledger drops large records, and others once it is full.
-const maxLabelBytes = 1024
-
-// commonLabels returns the labels that some workloads share, without those that a controller generates. It returns nil if
-// they are too long.
-func commonLabels(workloads []*identity.Workload) identity.Labels {
-	common := maps.Clone(workloads[0].Labels)
-	maps.DeleteFunc(common, func(key, value string) bool {
-		differs := func(x *identity.Workload) bool { return x.Labels[key] != value }
-		return naming.PerWorkload[key] || slices.ContainsFunc(workloads, differs)
-	})
-	if len(labels.Set(common).String()) > maxLabelBytes {
-		return nil
-	}
-	return common
-}
-
-// labeled returns a pod with the recorded labels instead of its own, if there are any.
-func (r record) labeled(x *identity.Workload) *identity.Workload {
-	then := *x
-	if len(r.Labels) > 0 {
-		then.Labels = identity.Labels(labels.Merge(labels.Set(x.Labels), labels.Set(r.Labels)))
-		maps.DeleteFunc(then.Labels, func(key, _ string) bool {
-			_, had := r.Labels[key]
-			return !had && !naming.PerWorkload[key]
-		})
-	}
-	return &then
-}
-
 // labelPatch has the labels to be set. A nil value removes one, as in a JSON merge patch.
 type labelPatch map[string]*string
 
@@ -81,13 +51,10 @@ func (l relabeler) advise(ctx context.Context, f finding) (list []advice.Advice,
 	if len(r.Labels) == 0 || r.Untried {
 		return nil, false
 	}
-	protectionOfPod := func(x *identity.Workload) protection {
-		return protectionOf(l.state, f.subject, []*identity.Workload{x})
-	}
 
 	for _, x := range l.state.View.In(f.Namespace) {
 		isMember := x.Service == f.Service && l.counts(l.state, x)
-		if !isMember || r.Parts&^protectionOfPod(x).active() == 0 {
+		if !isMember || r.lostBy(l.state, f.subject, x) == 0 {
 			continue
 		}
 		if l.state.QuarantineOf(x) != nil { // its user may have followed the advice to take it out of its Services
@@ -99,15 +66,15 @@ func (l relabeler) advise(ctx context.Context, f finding) (list []advice.Advice,
 
 		patch, restored := l.patchFor(r, x), *x
 		restored.Labels = patch.applyTo(x.Labels)
-		after := protectionOfPod(&restored)
+		after := protectionOf(l.state, f.subject, &restored)
 		needsMode = needsMode || after.mode != policy.Enforce
 		if !l.lacksPolicy(r, x) && after.mode != policy.Enforce { // it lacks only the mode, which no label restores
 			continue
 		}
-		if r.Parts&^after.written != 0 || l.needsNewLabels(r, x, restored.Labels) {
+		if r.expectedOf(x)&^after.written != 0 || l.needsNewLabels(r, x, restored.Labels) {
 			return nil, false
 		}
-		line := l.command(ctx, x, patch)
+		line := l.command(ctx, r, x, patch)
 		if line == "" {
 			return nil, false
 		}
@@ -121,29 +88,29 @@ func (l relabeler) advise(ctx context.Context, f finding) (list []advice.Advice,
 func (l relabeler) lacksPolicy(r record, x *identity.Workload) bool {
 	set, restored := l.state.Policies.Set, *x
 	restored.Labels = identity.Labels(labels.Merge(labels.Set(x.Labels), labels.Set(r.Labels)))
-	return r.Parts&^partsBy(set, x) != 0 || slices.ContainsFunc(set.Applying(&restored), func(p *policy.Policy) bool {
+	return r.expectedOf(x)&^partsBy(set, x) != 0 || slices.ContainsFunc(set.Applying(&restored), func(p *policy.Policy) bool {
 		return slices.Contains(r.Policies, p.Key().String()) && !slices.Contains(set.Applying(x), p)
 	})
 }
 
-// wouldBlock reports whether enforcement would restrict a pod that lacks a policy, and so its permissions. Waiting for a
-// rollout would not prevent that, because a GitOps controller can revert the labels first.
+// wouldBlock reports whether enforcement would restrict a pod that was not enforced before, or one that lacks a policy, and so
+// its permissions. Waiting for a rollout would not prevent that, because a GitOps controller can revert the labels first.
 func (l relabeler) wouldBlock(f finding) bool {
+	r := l.records[f.subject]
 	return f.quarantine == "" && f.now.mode != policy.Enforce && slices.ContainsFunc(f.workloads, func(x *identity.Workload) bool {
-		return partsBy(l.state.Policies.Set, x) != 0 && l.lacksPolicy(l.records[f.subject], x)
+		return partsBy(l.state.Policies.Set, x) != 0 && (r.expectedOf(x) == 0 || l.lacksPolicy(r, x))
 	})
 }
 
-// patchFor restores the labels that any policy selects. It removes a label only if a recorded policy rejects it and accepts its
-// absence, because the record also lacks derived labels and those that differ between pods.
+// patchFor restores the labels that any policy selects, except those that pods get individually. It removes a label only if a
+// recorded policy rejects it and accepts its absence, because the record also lacks derived labels.
 func (l relabeler) patchFor(r record, x *identity.Workload) labelPatch {
 	patch := labelPatch{}
 	for _, p := range l.state.Policies.Set.Policies() {
 		if slices.Contains(r.Policies, p.Key().String()) {
 			for _, term := range termsOf(&p.Spec.PodSelector) {
 				_, had := r.Labels[term.Key()]
-				isAdded := !had && !naming.PerWorkload[term.Key()]
-				if isAdded && !term.Matches(labels.Set(x.Labels)) && term.Matches(labels.Set{}) {
+				if !had && !term.Matches(labels.Set(x.Labels)) && term.Matches(labels.Set{}) {
 					patch[term.Key()] = nil
 				}
 			}
@@ -157,6 +124,7 @@ func (l relabeler) patchFor(r record, x *identity.Workload) labelPatch {
 			}
 		}
 	}
+	maps.DeleteFunc(patch, func(key string, _ *string) bool { return r.isPerPod(key) })
 	return patch
 }
 
@@ -207,7 +175,7 @@ func selects(s *metav1.LabelSelector, set identity.Labels) bool {
 }
 
 // command returns the line that patches the labels of a pod where they come from, or "" if none would work.
-func (l relabeler) command(ctx context.Context, x *identity.Workload, patch labelPatch) string {
+func (l relabeler) command(ctx context.Context, r record, x *identity.Workload, patch labelPatch) string {
 	kubectl := "kubectl -n " + quote.Shell(x.Namespace)
 	if x.Ownership == identity.ByOwner || naming.HasControllerLabels(x.Labels) {
 		c, found := l.controllerOf(ctx, x)
@@ -222,7 +190,7 @@ func (l relabeler) command(ctx context.Context, x *identity.Workload, patch labe
 		case !selects(&c.Selector, template): // a selector is immutable
 			return ""
 		case maps.Equal(template, c.Labels): // only the pod was changed
-		case c.Rolls && !l.isSetPerPod(x, c, patch):
+		case c.Rolls && r.knows(c):
 			text, _ := json.Marshal(patch) // it has only strings
 			body := fmt.Sprintf(`{"spec":{"template":{"metadata":{"labels":%s}}}}`, text)
 			return fmt.Sprintf("%s patch %s %s --type=merge -p %s", kubectl, c.Kind, quote.Shell(c.Name), quote.Shell(body))
@@ -242,27 +210,15 @@ func (l relabeler) command(ctx context.Context, x *identity.Workload, patch labe
 	return strings.Join(words, " ")
 }
 
-// isSetPerPod reports whether a patch would change a label of the template that its pods do not take from there. An operator
-// sets a role in that way, and the template would give one role to all pods.
-func (l relabeler) isSetPerPod(x *identity.Workload, c state.Controller, patch labelPatch) bool {
-	patched := patch.applyTo(c.Labels)
-	for _, other := range l.state.View.In(x.Namespace) {
-		if !selects(&c.Selector, other.Labels) || templateOf(other.Labels) != templateOf(x.Labels) {
-			continue
-		}
-		for key := range patch {
-			if patched[key] != c.Labels[key] && other.Labels[key] != c.Labels[key] {
-				return true
-			}
-		}
-	}
-	return false
+// controllerOf finds the controller that has created a pod.
+func (l relabeler) controllerOf(ctx context.Context, x *identity.Workload) (_ state.Controller, found bool) {
+	list, _ := l.controllersNear(ctx, x)
+	return controllerAmong(list, x)
 }
 
-// controllerOf finds the controller that has created a pod, by its name. Selectors can overlap, and a changed pod may match
-// only that of another controller.
-func (l relabeler) controllerOf(ctx context.Context, x *identity.Workload) (best state.Controller, found bool) {
-	for _, c := range l.controllersNear(ctx, x) {
+// controllerAmong finds it by its name. Selectors can overlap, and a changed pod may match only that of another controller.
+func controllerAmong(list []state.Controller, x *identity.Workload) (best state.Controller, found bool) {
+	for _, c := range list {
 		isNamed := c.Kind == restart.ControllerKind(x.Labels) && strings.HasPrefix(x.Name, c.Name+"-")
 		if isNamed && len(c.Name) > len(best.Name) {
 			best, found = c, true

@@ -2,11 +2,13 @@ package unprotected_test
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
@@ -316,9 +318,12 @@ func TestRoleIsNotWrittenToTemplate(t *testing.T) {
 		r.Index.Upsert(replica)
 	}
 	for name, happen := range map[string]func(*rig){
-		"a replica starts":         func(r *rig) { addReplica(r, "replica") },
-		"it starts without a role": func(r *rig) { addReplica(r, "") },
-		"the primary is demoted":   func(r *rig) { r.setLabels(patched(r.db().Labels, identity.Labels{"role": "replica"})) },
+		"a replica starts":                      func(r *rig) { addReplica(r, "replica") },
+		"it starts without a role":              func(r *rig) { addReplica(r, "") },
+		"the only pod returns without it":       func(r *rig) { r.setLabels(patched(r.db().Labels, identity.Labels{"role": ""})) },
+		"a rollout replaces the only pod":       func(r *rig) { r.rollOut(identity.Labels{"version": "2"}) },
+		"that rollout happens during a restart": func(r *rig) { r.stop(); r.rollOut(identity.Labels{"version": "2"}); r.start() },
+		"the primary is demoted":                func(r *rig) { r.setLabels(patched(r.db().Labels, identity.Labels{"role": "replica"})) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := newDeployment(t)
@@ -332,6 +337,56 @@ func TestRoleIsNotWrittenToTemplate(t *testing.T) {
 			}
 		})
 	}
+}
+
+// Without its role, the primary would match the policy of the replicas.
+func TestRoleIsNotRemovedFromPod(t *testing.T) {
+	r := newDeployment(t)
+	replica := *r.db()
+	replica.ID, replica.Name, replica.Addrs = "shop/replica", "shop-db-2", nil
+	r.Index.Upsert(replica)
+	r.setLabels(patched(r.db().Labels, identity.Labels{"role": "primary"}))
+	r.object("shop/primary", "podSelector: {matchLabels: {role: primary}}, policyTypes: [Egress]")
+	r.object("shop/replica", "podSelector: {matchLabels: {app: db}, matchExpressions: [{key: role, operator: DoesNotExist}]}, policyTypes: [Egress]")
+	r.expect()
+
+	r.object("shop/primary", "podSelector: {matchLabels: {role: primary}}, isolate: false, egress: [{ports: [{port: 80}]}]")
+	r.object("shop/other", "podSelector: {matchLabels: {app: api}}, policyTypes: [Egress]") // so that no undo is advised
+	if a := r.expect("shop/db lost the isolation of egress"); strings.Contains(a.Advice, "kubectl") {
+		t.Errorf("got %q, want no labels", a.Advice)
+	}
+}
+
+func TestTemplateIsRestoredBesideAPodThatWasFixedByHand(t *testing.T) {
+	r := newDeployment(t)
+	r.rollOut(identity.Labels{"app": "redis"})
+	fixed := *r.db()
+	fixed.ID, fixed.Name, fixed.Addrs, fixed.Labels = "shop/replica", "shop-db-2", nil, patched(fixed.Labels, identity.Labels{"app": "db"})
+	r.Index.Upsert(fixed)
+	r.expect(`patch deployment shop-db --type=merge -p '{"spec":{"template":{"metadata":{"labels":{"app":"db"}}}}}'`)
+}
+
+func TestAlertEndsWithItsService(t *testing.T) {
+	const lost = "shop/db lost the isolation of ingress"
+	r := newDeployment(t)
+	pod, controllers := *r.db(), r.controllers
+	r.object("shop/db", "")
+	r.expect(lost)
+
+	r.end("shop/db") // it is scaled to zero
+	r.pass(time.Hour)
+	r.expect(lost)
+	r.controllers, r.readError = nil, errors.New("the API server is down")
+	r.pass(time.Minute)
+	r.expect(lost)
+
+	r.readError = nil
+	r.pass(5 * time.Second)
+	r.expect()
+
+	r.controllers, pod.Since = controllers, r.now // it is created again
+	r.Index.Upsert(pod)
+	r.expect(lost)
 }
 
 func TestManyLabelsDoNotCostTheRecord(t *testing.T) {

@@ -145,14 +145,14 @@ func (w *Watcher) follow(c change) {
 		if r.Parts == 0 || c.namespaces != nil && !slices.Contains(c.namespaces, sub.Namespace) {
 			continue
 		}
-		workloads := running.workloadsOf(c.after, sub)
-		after := protectionOf(c.after, sub, workloads)
+		workloads := r.withStandIns(running.workloadsOf(c.after, sub))
+		after := r.protectionIn(c.after, sub, workloads...)
 		if r.Parts&^after.active() == 0 {
 			continue
 		}
 
 		// A policy that is removed after its mode is a cause too, because restoring only the mode would not help.
-		before := protectionOf(c.before, sub, workloads)
+		before := r.protectionIn(c.before, sub, workloads...)
 		taken := before.written &^ after.written
 		if after.mode < before.mode {
 			taken = r.Parts
@@ -206,7 +206,7 @@ func (w *Watcher) observe(s *state.State, running members, now time.Time) {
 			continue
 		}
 		r, known := w.records[sub]
-		active := protectionOf(s, sub, workloads).active()
+		active := protectionOf(s, sub, workloads...).active()
 		if known && !r.Stray {
 			scope := scopeOf(s, sub)
 			others, exist := allEnforced[scope]
@@ -216,21 +216,17 @@ func (w *Watcher) observe(s *state.State, running members, now time.Time) {
 		switch {
 		case !known && active&isolation == 0:
 			fresh = append(fresh, sub)
-		case r.Parts&^active != 0:
+		case r.Parts&^active != 0 && r.lostBy(s, sub, workloads...) != 0:
 		case s.Modes.Resolve(sub.Service).Source == state.FromResponse: // it will end
 		case known && active != 0 && w.onlyStraysEnforce(s, sub, workloads):
 		default:
-			r.Controllers = r.updatedControllers(s, sub, workloads, now)
-			r.Pods = r.updatedPods(s, sub, workloads, now)
-			w.raise(sub, w.describe(s, workloads, r, active), now)
+			w.update(s, sub, workloads, now)
 		}
 	}
 
 	for _, sub := range fresh {
 		r := record{Since: now, Stray: allEnforced[scopeOf(s, sub)] && !w.isOpenElsewhere(s, sub)}
-		r.Controllers = r.updatedControllers(s, sub, running[sub], now)
-		r.Pods = r.updatedPods(s, sub, running[sub], now)
-		w.put(sub, r)
+		w.put(sub, w.describe(s, running[sub], r.regrouped(s, sub, running[sub], now)))
 	}
 	for _, o := range s.Ordered.List() {
 		if sub := (subject{identity.Service{Namespace: o.Namespace, Name: o.Name}, o.Kind}); o.InNamespace { // only commands end the others
@@ -253,22 +249,37 @@ func (w *Watcher) isOpenElsewhere(s *state.State, sub subject) bool {
 	return w.owner != "" && slices.ContainsFunc(s.View.In(sub.Namespace), func(x *identity.Workload) bool {
 		other := subject{Service: x.Service}
 		return state.Runs(x) && !s.View.IsHere(x) && scopeOf(s, other) == scopeOf(s, sub) &&
-			protectionOf(s, other, []*identity.Workload{x}).active()&isolation == 0
+			protectionOf(s, other, x).active()&isolation == 0
 	})
 }
 
-// describe returns the record of a service that lacks nothing.
-func (w *Watcher) describe(s *state.State, workloads []*identity.Workload, r record, active parts) record {
-	r.Parts, r.Missing, r.Untried = active, 0, false
-	r.Policies, r.ModeFrom, r.Labels = nil, "", nil
-	if active != 0 {
-		r.Policies = providers(s.Policies.Set, workloads)
+// update makes the current state the record of a service whose running workloads lack nothing.
+func (w *Watcher) update(s *state.State, sub subject, workloads []*identity.Workload, now time.Time) {
+	old := w.records[sub]
+	r := old.regrouped(s, sub, workloads, now)
+	r.Stray = r.Stray && protectionOf(s, sub, workloads...).active()&isolation == 0
+
+	// If an absent pod would lack something, the other fields stay until it returns. They show whether a command declared that.
+	switch {
+	case len(r.Groups) == 0 || r.lostBy(s, sub, r.withStandIns(workloads)...) == 0:
+		w.raise(sub, w.describe(s, workloads, r), now)
+	case !r.grouping.equal(old.grouping):
+		w.put(sub, r)
+	}
+}
+
+// describe adds to a record where its parts come from.
+func (w *Watcher) describe(s *state.State, workloads []*identity.Workload, r record) record {
+	known := r.labeling
+	r.Missing, r.Untried = 0, false
+	r.Policies, r.ModeFrom, r.labeling = nil, "", labeling{}
+	if r.Parts != 0 {
+		r.Policies = providers(s.Policies.Set, r.withStandIns(workloads))
 		r.ModeFrom = s.Modes.Origin(workloads[0].Service).Source
 		if w.env.Config.Kubernetes != nil {
-			r.Labels = commonLabels(workloads)
+			r.labeling = known.relabeled(workloads, r.Roles)
 		}
 	}
-	r.Stray = r.Stray && active&isolation == 0
 	return r
 }
 
@@ -282,8 +293,7 @@ func (w *Watcher) raise(sub subject, r record, now time.Time) {
 	}
 	isSame := r.Parts == old.Parts && r.ModeFrom == old.ModeFrom && r.Stray == old.Stray && r.Until.Equal(old.Until) &&
 		r.Missing == old.Missing && r.Untried == old.Untried && slices.Equal(r.Policies, old.Policies)
-	hasSameWorkloads := maps.Equal(r.Labels, old.Labels) && maps.EqualFunc(r.Controllers, old.Controllers, controllerRecord.equal) &&
-		slices.EqualFunc(r.Pods, old.Pods, podRecord.equal)
+	hasSameWorkloads := r.labeling.equal(old.labeling) && r.grouping.equal(old.grouping)
 	if !known || !isSame || recovers {
 		r.Since = now
 	} else if now.Before(old.Written.Add(renewEvery)) && hasSameWorkloads {

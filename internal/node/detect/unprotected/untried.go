@@ -39,7 +39,7 @@ func (w *Watcher) noteEnforced(sub subject, workloads []*identity.Workload, last
 		recorded = append(recorded, r.labeled(x))
 	}
 	protectionIn := func(s *state.State) protection {
-		now, then := protectionOf(s, sub, workloads), protectionOf(s, sub, recorded)
+		now, then := r.protectionIn(s, sub, workloads...), r.protectionIn(s, sub, recorded...)
 		return protection{now.active() | then.active(), max(now.mode, then.mode)}
 	}
 
@@ -146,7 +146,7 @@ func (w *Watcher) compareLosses(s *state.State) {
 			continue
 		}
 		f := finding{subject: sub, workloads: running().workloadsOf(s, sub)}
-		f.now = protectionOf(s, sub, f.workloads)
+		f.now = w.records[sub].protectionIn(s, sub, f.workloads...)
 		f.lost = w.records[sub].Parts &^ f.now.active()
 		if f.lost != 0 && (f.now.written != 0 || len(running()[sub]) > 0) {
 			w.noteUntried(f, current)

@@ -6,14 +6,15 @@
 // Rules that differ from that state have their own alerts.
 //
 //   - record.go has the last known protection, and track.go follows the changes of the state;
-//   - controllers.go excuses the return of weaker workloads that were only being replaced;
+//   - groups.go decides what is expected of each pod of a service whose pods differ;
 //   - journal.go recognizes the commands of the kubectl plugin, which reach a daemon like the writes of any other tool;
 //   - findings.go decides which differences are reported, episodes.go groups them into alerts, and text.go words those;
 //   - undo.go finds the changes whose undo restores a loss, and rewind.go decides whether they can still be undone;
 //   - untried.go keeps the advice from enforcing policies that were edited with the loss, or after it, and
 //     comparison.go compares them;
 //   - missed_edits.go detects edits that no daemon has seen;
-//   - relabel.go finds the commands that restore the labels of pods, and reads.go keeps what both have read.
+//   - labels.go records where the labels of pods come from, and relabel.go finds the commands that restore them;
+//   - reads.go keeps what the others have read from the Kubernetes API.
 package unprotected
 
 import (
@@ -221,6 +222,7 @@ func (w *Watcher) Run(ctx context.Context) error {
 func (w *Watcher) Check(ctx context.Context) {
 	s, watches := w.followQueue()
 	w.forgetChanges(w.env.Now())
+	w.reads.expire(w.env.Now())
 	isCurrent := w.env.Config.Kubernetes == nil || w.hooks.Synced() && !s.View.Partial
 	isUnchanged := s == w.settled && w.edits.isCaughtUp && w.env.Now().Before(w.checked.Add(recheckEvery))
 	if !watches || !isCurrent || s.Emergency() || isUnchanged { // the switch has its own alert
@@ -229,7 +231,7 @@ func (w *Watcher) Check(ctx context.Context) {
 
 	w.checked = w.env.Now()
 	running := w.running(s, nil)
-	w.readmitControllers(ctx, s, running)
+	w.forgetRolledOut(ctx, s, running)
 	w.catchUp(s, running)
 	w.observe(s, running, w.env.Now())
 	observed := w.version
@@ -238,8 +240,9 @@ func (w *Watcher) Check(ctx context.Context) {
 	found, waiting := w.findings(ctx, s, running)
 	w.edits.store(s.Policies.Set, w.records, w.env.Now())
 	isOpen := w.report(ctx, s, found, listed)
+	w.readOrigins(ctx, s, running)
 	w.settled = nil
-	isObserved := w.version == observed // a record that was lowered since then has outdated controllers
+	isObserved := w.version == observed // a record that was written since then may need more
 	if isObserved && !waiting && !isOpen && !w.awaitsExpiry() {
 		w.settled = s
 	}

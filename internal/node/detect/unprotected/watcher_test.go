@@ -53,6 +53,7 @@ type rig struct {
 	ledger  *ledger.Ledger     // nil without a cluster
 
 	controllers []state.Controller
+	readError   error  // of the controllers
 	manager     string // the field manager of all policies
 	reads       int    // of the controllers, the policies and the object history
 }
@@ -118,7 +119,7 @@ func (r *rig) start() {
 
 func (r *rig) readControllers(context.Context, string) ([]state.Controller, error) {
 	r.reads++
-	return slices.Clone(r.controllers), nil
+	return slices.Clone(r.controllers), r.readError
 }
 
 func (r *rig) withManagers(_ context.Context, o *gitops.Object) (*gitops.Object, error) {

@@ -38,6 +38,13 @@ func named(name string) func(*identity.Workload) {
 	return func(w *identity.Workload) { w.Name = name }
 }
 
+func inStatefulSet(ordinal, template string) func(*identity.Workload) {
+	return func(w *identity.Workload) {
+		delete(w.Labels, "pod-template-hash")
+		w.Name, w.Labels["statefulset.kubernetes.io/pod-name"], w.Labels["controller-revision-hash"] = "web-"+ordinal, "web-"+ordinal, template
+	}
+}
+
 const webIngress = "podSelector: {matchLabels: {app: web}}, policyTypes: [Ingress]"
 
 func TestStricterCanaryRunsAlone(t *testing.T) {
@@ -122,12 +129,7 @@ func TestStricterCanaryRunsAlone(t *testing.T) {
 func TestOneControllerHasPodsThatDiffer(t *testing.T) {
 	const lost = "shop/web lost the isolation of egress"
 	type pod = func(*identity.Workload)
-	member := func(ordinal, template string) pod {
-		return func(w *identity.Workload) {
-			delete(w.Labels, "pod-template-hash")
-			w.Name, w.Labels["statefulset.kubernetes.io/pod-name"], w.Labels["controller-revision-hash"] = "web-"+ordinal, "web-"+ordinal, template
-		}
-	}
+	member := inStatefulSet
 	replica := func(key, template string) pod {
 		return func(w *identity.Workload) {
 			delete(w.Labels, "pod-template-hash")
@@ -206,11 +208,8 @@ func TestRolesOfStatefulSet(t *testing.T) {
 	const lost = "shop/web lost"
 	const withoutArbiter = "podSelector: {matchExpressions: [{key: role, operator: In, values: [primary, replica]}]}, policyTypes: [Ingress]"
 	startAs := func(r *rig, firstRole, role, template string) {
-		r.runWeb(firstRole, "stable", identity.ByOwner, labeled("role", role), func(w *identity.Workload) {
-			delete(w.Labels, "pod-template-hash")
-			w.Name = fmt.Sprint("web-", slices.Index([]string{"primary", "replica", "arbiter"}, firstRole))
-			w.Labels["statefulset.kubernetes.io/pod-name"], w.Labels["controller-revision-hash"] = w.Name, template
-		})
+		ordinal := fmt.Sprint(slices.Index([]string{"primary", "replica", "arbiter"}, firstRole))
+		r.runWeb(firstRole, "stable", identity.ByOwner, labeled("role", role), inStatefulSet(ordinal, template))
 	}
 	start := func(r *rig, role, template string) { startAs(r, role, role, template) }
 	replace := func(r *rig, role, template string) {
@@ -229,6 +228,66 @@ func TestRolesOfStatefulSet(t *testing.T) {
 		happen func(*rig)
 		want   []string
 	}{
+		"the strictest role loses a policy": {
+			want: []string{lost + " the isolation of egress;", "restore it: bulkhead undo 2;"}, happen: func(r *rig) { r.object("shop/out", "") },
+		},
+		"its loss is accepted, and another follows": {want: []string{lost + " the isolation of ingress;"}, happen: func(r *rig) {
+			r.object("shop/out", "")
+			r.ack(r.expect(lost).ID)
+			r.expect()
+			r.object("shop/in", "")
+		}},
+		"a command deletes that policy": {happen: func(r *rig) { r.command("shop/out", "") }},
+		"the daemon misses that command": {happen: func(r *rig) {
+			r.stop()
+			r.command("shop/out", "")
+			r.start()
+		}},
+		"only the mode is lost": {
+			want:   []string{lost + " mode enforce (now alert);", "restore it: bulkhead mode shop/web enforce;"},
+			happen: func(r *rig) { r.label("shop", map[string]string{"": "alert"}) },
+		},
+		"the mode is lost while only the weakest runs": {want: []string{lost + " mode enforce"}, happen: func(r *rig) {
+			r.end("primary replica")
+			r.pass(10 * time.Second)
+			r.label("shop", map[string]string{"": "alert"})
+			r.pass(10 * time.Second)
+			start(r, "replica", "a")
+		}},
+		"a command narrows the policy of an absent role": {happen: func(r *rig) {
+			r.end("replica arbiter")
+			r.pass(10 * time.Second)
+			r.command("shop/in", "podSelector: {matchLabels: {role: primary}}, policyTypes: [Ingress]")
+			r.pass(3 * time.Minute)
+			start(r, "replica", "a")
+		}},
+		"the service is first enforced during an absence": {happen: func(r *rig) {
+			r.apply(api.ApplyRequest{Mode: "alert", Services: []string{"shop/web"}})
+			r.pass(time.Hour)
+			r.end("arbiter")
+			r.pass(10 * time.Second)
+			r.apply(api.ApplyRequest{Mode: "enforce", Services: []string{"shop/web"}})
+			r.pass(10 * time.Second)
+			start(r, "arbiter", "a")
+		}},
+		"a scale-down, a rollout without that role's policy, and a restart": {happen: func(r *rig) {
+			r.end("primary")
+			r.pass(10 * time.Second)
+			r.object("shop/out", "")
+			replace(r, "replica", "b")
+			replace(r, "arbiter", "b")
+			replace(r, "arbiter", "b")
+		}},
+		"one of many pods loses a policy while the weakest is absent": {want: []string{lost + " the isolation of ingress;"}, happen: func(r *rig) {
+			for i := range 500 {
+				r.runWeb(fmt.Sprint("more", i), "stable", identity.ByOwner, labeled("role", "replica"), inStatefulSet(fmt.Sprint(3+i), "a"),
+					labeled("shard-id", fmt.Sprint(i)))
+			}
+			r.expect()
+			r.end("arbiter")
+			r.pass(10 * time.Second)
+			r.object("shop/in", strings.Replace(withoutArbiter, "[{", "[{key: shard-id, operator: NotIn, values: ['7']}, {", 1))
+		}},
 		"the weakest of three is replaced": {happen: func(r *rig) { replace(r, "arbiter", "a") }},
 		"a rollout stalls": {happen: func(r *rig) {
 			r.end("replica")
@@ -275,7 +334,7 @@ func TestRolesOfStatefulSet(t *testing.T) {
 			start(r, "arbiter", "a")
 		}},
 		"an edit gives a part to the only running role": {happen: func(r *rig) {
-			r.object("shop/out", "")
+			r.command("shop/out", "")
 			r.expect()
 			r.end("replica arbiter")
 			r.pass(10 * time.Second)
@@ -397,6 +456,26 @@ func TestRolesOfStatefulSet(t *testing.T) {
 			r.expect(tt.want...)
 		})
 	}
+}
+
+// Some operators give each instance of a database its own controller, or none.
+func TestRoleMovesBetweenControllers(t *testing.T) {
+	r := newRig(t, inKubernetes)
+	start := func(instance, role string) {
+		r.runWeb(instance, instance, identity.ByOwner, labeled("role", role))
+		r.expect()
+	}
+	r.object("shop/web", webIngress)
+	r.object("shop/out", "podSelector: {matchLabels: {role: primary}}, policyTypes: [Egress]")
+	r.label("shop", enforce)
+	start("second", "replica")
+	start("first", "primary")
+
+	r.end("first")
+	start("second", "primary")
+	start("first", "replica")
+	r.object("shop/out", "")
+	r.expect("shop/web lost the isolation of egress")
 }
 
 // Protection that a rollout has brought counts at once, however similar the pods are.

@@ -1,0 +1,272 @@
+package unprotected
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+	"time"
+
+	"k8s.io/apimachinery/pkg/labels"
+
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
+	"github.com/bulkhead-firewall/bulkhead/internal/naming"
+	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// The pods of a service can differ in their protection, as a Deployment and its canary do, or the primary and the replicas of a
+// database. The record then has a group for each set of pods that the policies treat alike, and a pod is compared with its
+// group. A group stays for a while after its last pod, so the return of a weaker pod is no loss.
+
+const (
+	// replaceTime is how long the replacement of a workload may take.
+	replaceTime = 5 * time.Minute
+	// maxGroupBytes limits the labels of all groups in a record.
+	maxGroupBytes = 64 << 10
+
+	argoTemplateLabel = "rollouts-pod-template-hash"
+)
+
+// grouping is the part of a record for a service whose pods differ. It is zero for any other.
+type grouping struct {
+	Groups   []group  `json:"groups,omitempty"`
+	Selected []string `json:"selected,omitempty"` // the keys of the labels by which policies select the pods
+	Roles    []string `json:"roles,omitempty"`    // those of them in which the pods of one template have differed
+}
+
+// group is the last known protection of the pods of one controller and template that have the same selected labels.
+type group struct {
+	Controller string          `json:"controller,omitempty"`
+	Pod        string          `json:"pod,omitempty"`    // the name of one of the pods
+	Labels     identity.Labels `json:"labels,omitempty"` // of that pod, with the derived ones
+	Parts      parts           `json:"parts,omitempty"`  // only those that the record has too count
+	Ended      time.Time       `json:"ended,omitzero"`   // zero while one of the pods runs
+}
+
+func controllerName(x *identity.Workload) string {
+	return cmp.Or(naming.OwnerFromLabels(x.Name, x.Labels), x.Name)
+}
+
+// templateOf identifies the version of the template from which a pod was created.
+func templateOf(l identity.Labels) string {
+	return cmp.Or(l["pod-template-hash"], l[argoTemplateLabel], l["controller-revision-hash"])
+}
+
+// matches reports whether a pod has the values of the group for some labels.
+func (g group) matches(x *identity.Workload, keys []string) bool {
+	return !slices.ContainsFunc(keys, func(key string) bool {
+		value, has := x.Label(key)
+		own, hasOwn := g.Labels[key]
+		return has != hasOwn || value != own
+	})
+}
+
+func (g group) contains(x *identity.Workload, selected []string) bool {
+	return g.matches(x, selected) && templateOf(g.Labels) == templateOf(x.Labels) && g.Controller == controllerName(x)
+}
+
+// standIn returns a pod of the group. x is any pod of the service.
+func (g group) standIn(x *identity.Workload) *identity.Workload {
+	pod := *x
+	pod.Name, pod.Labels = g.Pod, maps.Clone(g.Labels)
+	pod.ServiceAccount = identity.AccountNamed(g.Labels[identity.ServiceAccountLabel])
+	maps.DeleteFunc(pod.Labels, func(key, _ string) bool { return identity.IsDerivedLabel(key) })
+	return &pod
+}
+
+func (g group) isAbsent() bool { return !g.Ended.IsZero() }
+
+// isAwaited reports whether the group has no pod, and one may still return.
+func (g group) isAwaited(now time.Time) bool {
+	return g.isAbsent() && now.Before(g.Ended.Add(replaceTime))
+}
+
+func (g grouping) equal(other grouping) bool {
+	return slices.Equal(g.Selected, other.Selected) && slices.Equal(g.Roles, other.Roles) &&
+		slices.EqualFunc(g.Groups, other.Groups, func(a, b group) bool {
+			return a.Controller == b.Controller && a.Parts == b.Parts && a.Ended.Equal(b.Ended) && maps.Equal(a.Labels, b.Labels)
+		})
+}
+
+func (g grouping) isTooLarge() bool {
+	const overhead = 200 // of the other fields
+	size := 0
+	for _, x := range g.Groups {
+		size += len(labels.Set(x.Labels).String()) + overhead
+	}
+	return size > maxGroupBytes
+}
+
+// withStandIns returns some pods of the service, and one for each group that has none of them.
+func (g grouping) withStandIns(workloads []*identity.Workload) []*identity.Workload {
+	all := slices.Clip(workloads)
+	for _, x := range g.Groups {
+		if len(workloads) > 0 && !slices.ContainsFunc(workloads, func(pod *identity.Workload) bool { return x.contains(pod, g.Selected) }) {
+			all = append(all, x.standIn(workloads[0]))
+		}
+	}
+	return all
+}
+
+// expectedOf returns the parts that a pod must have: those of the groups with its labels, or else those of the weakest group
+// that runs, or that it may replace.
+func (r record) expectedOf(x *identity.Workload) parts {
+	if len(r.Groups) == 0 {
+		return r.Parts
+	}
+
+	// Roles move between controllers too, so a pod may replace that of another one, unless a rollout has changed its labels.
+	controller := controllerName(x)
+	isOwn := func(g group) bool { return g.Controller == controller }
+	isUnchanged := func(g group) bool { return isOwn(g) && templateOf(g.Labels) == templateOf(x.Labels) }
+	isRolledOut := slices.ContainsFunc(r.Groups, isOwn) && !slices.ContainsFunc(r.Groups, isUnchanged)
+
+	matching, weakest, isKnown := r.Parts, r.Parts, false
+	for _, g := range r.Groups {
+		isNear := !g.isAbsent() || isOwn(g)
+		if isNear {
+			weakest &= g.Parts
+		}
+		if (isNear || !isRolledOut) && g.matches(x, r.Selected) {
+			matching, isKnown = matching&g.Parts, true
+		}
+	}
+	if isKnown {
+		return matching
+	}
+	return weakest
+}
+
+// regrouped returns the record for the running pods of a service that lacks nothing, with their groups and parts.
+func (r record) regrouped(s *state.State, sub subject, workloads []*identity.Workload, now time.Time) record {
+	common := protectionOf(s, sub, workloads...)
+	differs := func(x *identity.Workload) bool { return protectionOf(s, sub, x) != common }
+
+	// A service that is only partly in mode enforce gains nothing, because no command could restore that state.
+	partsOf := func(x *identity.Workload, had parts) parts {
+		if common.mode != policy.Enforce {
+			return protectionOf(s, sub, x).active() & had
+		}
+		return protectionOf(s, sub, x).active()
+	}
+
+	// An absent group gains what edits give to its labels. What they take is a loss once a pod returns.
+	var absent []group
+	for _, g := range r.Groups {
+		g.Ended = cmp.Or(g.Ended, now.UTC())
+		if g.isAwaited(now) && !slices.ContainsFunc(workloads, func(x *identity.Workload) bool { return g.contains(x, r.Selected) }) {
+			g.Parts = g.Parts&r.Parts | partsOf(g.standIn(workloads[0]), 0)
+			absent = append(absent, g)
+		}
+	}
+
+	next := r
+	next.Parts, next.grouping = common.active(), grouping{}
+	if len(absent) == 0 && (len(workloads) == 1 || !slices.ContainsFunc(workloads, differs)) {
+		return next
+	}
+
+	all := grouping{Selected: selectedKeys(s.Policies.Set, workloads)}
+	if len(absent) > 0 {
+		all.Selected = ordered.Union(all.Selected, r.Selected)
+	}
+	for _, x := range workloads {
+		i := slices.IndexFunc(all.Groups, func(g group) bool { return g.contains(x, all.Selected) })
+		if has := partsOf(x, r.expectedOf(x)); i < 0 {
+			all.Groups = append(all.Groups, group{Controller: controllerName(x), Pod: x.Name, Labels: x.NativeLabels(), Parts: has})
+		} else {
+			all.Groups[i].Parts &= has
+		}
+	}
+	all.Roles = all.roleKeys(r.Roles)
+	all.Groups = append(all.Groups, absent...)
+	if all.isTooLarge() { // each pod is then compared with the weakest
+		return next
+	}
+
+	next.grouping = all
+	for _, g := range all.Groups {
+		next.Parts |= g.Parts
+	}
+	return next
+}
+
+// selectedKeys returns the keys in the selectors of the policies that apply to some pods.
+func selectedKeys(set *policy.Set, workloads []*identity.Workload) (keys []string) {
+	applying := map[*policy.Policy]bool{}
+	for _, x := range workloads {
+		for _, p := range set.Applying(x) {
+			applying[p] = true
+		}
+	}
+	for p := range applying {
+		for _, term := range termsOf(&p.Spec.PodSelector) {
+			keys = append(keys, term.Key())
+		}
+	}
+	return ordered.Union(keys)
+}
+
+// roleKeys returns the selected keys in which the groups of one template differ, or which are among some earlier roles.
+func (g grouping) roleKeys(earlier []string) []string {
+	return slices.DeleteFunc(slices.Clone(g.Selected), func(key string) bool {
+		values := map[[2]string]string{}
+		for _, x := range g.Groups {
+			template := [2]string{x.Controller, templateOf(x.Labels)}
+			if other, isKnown := values[template]; isKnown && other != x.Labels[key] {
+				return false
+			}
+			values[template] = x.Labels[key]
+		}
+		return !slices.Contains(earlier, key)
+	})
+}
+
+// forgetRolledOut removes the absent groups that a rollout has replaced with pods of the same role. Their pods return only
+// with another edit, such as a rollback, which is a loss if they are weaker.
+func (w *Watcher) forgetRolledOut(ctx context.Context, s *state.State, running members) {
+	ctx, cancel := context.WithTimeout(ctx, journalWait)
+	defer cancel()
+	for sub, workloads := range running {
+		r := w.records[sub]
+		isRolledOut := func(old group) bool {
+			succeeds := func(g group) bool {
+				return !g.isAbsent() && g.Controller == old.Controller && templateOf(g.Labels) != templateOf(old.Labels) &&
+					old.matches(g.standIn(workloads[0]), r.Roles)
+			}
+			if !old.isAbsent() || !slices.ContainsFunc(r.Groups, succeeds) {
+				return false
+			}
+			i := slices.IndexFunc(workloads, func(x *identity.Workload) bool { return controllerName(x) == old.Controller })
+			return i >= 0 && !w.keepsTemplates(ctx, s, workloads[i])
+		}
+		if kept := slices.DeleteFunc(slices.Clone(r.Groups), isRolledOut); len(kept) < len(r.Groups) {
+			r.Groups = kept
+			w.put(sub, r)
+		}
+	}
+}
+
+// awaitsExpiry reports whether a record has a group that a later check may have to remove.
+func (w *Watcher) awaitsExpiry() bool {
+	for _, r := range w.records {
+		if slices.ContainsFunc(r.Groups, func(g group) bool { return g.isAwaited(w.checked) }) {
+			return true
+		}
+	}
+	return false
+}
+
+// keepsTemplates reports whether the controller of a pod creates pods from several templates.
+func (w *Watcher) keepsTemplates(ctx context.Context, s *state.State, x *identity.Workload) bool {
+	if w.env.Config.Kubernetes == nil {
+		return false
+	}
+	if x.Labels[argoTemplateLabel] != "" {
+		return true
+	}
+	c, found := relabeler{w, s}.controllerOf(ctx, x)
+	return found && !c.Rolls
+}

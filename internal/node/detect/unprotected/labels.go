@@ -1,0 +1,156 @@
+package unprotected
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"time"
+
+	"k8s.io/apimachinery/pkg/labels"
+
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
+	"github.com/bulkhead-firewall/bulkhead/internal/naming"
+	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
+	"github.com/bulkhead-firewall/bulkhead/internal/restart"
+)
+
+// A label of a pod comes from its template, or a program sets it afterwards, as an operator does with a role. After a loss the
+// two look the same, so the templates are read while the service is protected.
+
+const (
+	// maxLabelBytes limits the labels of a record, because the ledger drops large records, and others once it is full.
+	maxLabelBytes = 1024
+	// templateWait limits the time in which one check begins to read templates. The next check continues.
+	templateWait = time.Second
+)
+
+// labeling is the part of a record that describes the labels of its pods. It is zero outside Kubernetes, and if they are too long.
+type labeling struct {
+	Labels  identity.Labels `json:"labels,omitempty"`  // that the pods had in common, without those that a controller generates
+	Varying []string        `json:"varying,omitempty"` // the keys in which they differed
+	Origin  origin          `json:"origin,omitzero"`
+}
+
+// origin is what the Deployments and StatefulSets of a service have shown about its labels.
+type origin struct {
+	IsRead      bool     `json:"read,omitempty"`        // for the current labels
+	Controllers []string `json:"controllers,omitempty"` // as KIND/NAME; empty unless each pod had one
+	Assigned    []string `json:"assigned,omitempty"`    // the keys in which the pods differed from their templates
+}
+
+func nameOf(c state.Controller) string { return c.Kind + "/" + c.Name }
+
+// relabeled returns the labeling of some pods. roles are the keys in which recent ones have differed.
+func (l labeling) relabeled(workloads []*identity.Workload, roles []string) labeling {
+	next := labeling{Labels: maps.Clone(workloads[0].Labels), Varying: roles}
+	maps.DeleteFunc(next.Labels, func(key, _ string) bool { return naming.PerWorkload[key] })
+	for _, x := range workloads[1:] {
+		keys := differingKeys(workloads[0].Labels, x.Labels)
+		maps.DeleteFunc(next.Labels, func(key, _ string) bool { return slices.Contains(keys, key) })
+		next.Varying = ordered.Union(next.Varying, keys)
+	}
+
+	if len(labels.Set(next.Labels).String())+keyBytes(next.Varying) > maxLabelBytes {
+		next = labeling{}
+	}
+	if next.equal(l) {
+		next.Origin = l.Origin
+	}
+	return next
+}
+
+// differingKeys returns the keys in which two sets of labels differ, without those that a controller generates.
+func differingKeys(a, b identity.Labels) (keys []string) {
+	for key := range labels.Merge(labels.Set(a), labels.Set(b)) {
+		x, isInA := a[key]
+		y, isInB := b[key]
+		if (isInA != isInB || x != y) && !naming.PerWorkload[key] {
+			keys = append(keys, key)
+		}
+	}
+	return keys
+}
+
+func keyBytes(keys []string) (n int) {
+	for _, key := range keys {
+		n += len(key) + 1
+	}
+	return n
+}
+
+func (l labeling) equal(other labeling) bool {
+	return maps.Equal(l.Labels, other.Labels) && slices.Equal(l.Varying, other.Varying)
+}
+
+// isPerPod reports whether pods get a label individually, so that no value of it is right for all.
+func (l labeling) isPerPod(key string) bool {
+	return naming.PerWorkload[key] || slices.Contains(l.Varying, key) || slices.Contains(l.Origin.Assigned, key)
+}
+
+// knows reports whether the template of a controller was read for these labels.
+func (l labeling) knows(c state.Controller) bool {
+	return slices.Contains(l.Origin.Controllers, nameOf(c))
+}
+
+// labeled returns a pod with the recorded labels instead of its own, if there are any.
+func (l labeling) labeled(x *identity.Workload) *identity.Workload {
+	then := *x
+	if len(l.Labels) > 0 {
+		then.Labels = identity.Labels(labels.Merge(labels.Set(x.Labels), labels.Set(l.Labels)))
+		maps.DeleteFunc(then.Labels, func(key, _ string) bool {
+			_, had := l.Labels[key]
+			return !had && !naming.PerWorkload[key] && !slices.Contains(l.Varying, key)
+		})
+	}
+	return &then
+}
+
+// readOrigins reads the controllers of the protected services whose labels have changed.
+func (w *Watcher) readOrigins(ctx context.Context, s *state.State, running members) {
+	ctx, cancel := context.WithTimeout(ctx, journalWait)
+	defer cancel()
+	began := w.env.Now()
+	for sub, workloads := range running {
+		r := w.records[sub]
+		if r.Origin.IsRead || len(r.Labels) == 0 || w.lapses[sub] != nil || restart.ControllerKind(workloads[0].Labels) == "" {
+			continue
+		}
+		if ctx.Err() != nil || w.env.Now().Sub(began) > templateWait {
+			return
+		}
+		if r.Origin = (relabeler{w, s}).originOf(ctx, r.Labels, workloads); r.Origin.IsRead {
+			w.put(sub, r)
+		}
+	}
+}
+
+// originOf compares the common labels of some pods with their templates. The result is zero if it cannot read those.
+func (l relabeler) originOf(ctx context.Context, common identity.Labels, workloads []*identity.Workload) origin {
+	o := origin{IsRead: true}
+	for _, x := range workloads {
+		list, isRead := l.controllersNear(ctx, x)
+		if !isRead {
+			return origin{}
+		}
+		c, found := controllerAmong(list, x)
+		if !found {
+			return origin{IsRead: true}
+		}
+		o.Controllers = ordered.Union(o.Controllers, []string{nameOf(c)})
+		o.Assigned = ordered.Union(o.Assigned, differingKeys(common, c.Labels))
+	}
+	if keyBytes(o.Controllers)+keyBytes(o.Assigned) > maxLabelBytes {
+		return origin{IsRead: true}
+	}
+	return o
+}
+
+// isDeleted reports whether all controllers of a service without pods are gone. x stands in for its next pod.
+func (l relabeler) isDeleted(ctx context.Context, r record, x *identity.Workload) bool {
+	if len(r.Origin.Controllers) == 0 {
+		return false
+	}
+	list, isRead := l.controllersNear(ctx, x)
+	return isRead && !slices.ContainsFunc(list, r.knows)
+}
