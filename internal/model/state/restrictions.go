@@ -34,28 +34,6 @@ func RestrictionsBy(set *policy.Set, w *identity.Workload) api.Restrictions {
 	return r
 }
 
-// WideRules states for whom rules allow all ports in one direction of a workload.
-type WideRules struct {
-	Everyone bool // a rule names no peer, so the isolation denies nothing
-	Pods     bool // every pod
-	World    bool // every outside address
-}
-
-// WideRulesOf returns those of a workload. A rule that expires, such as that of a trial, does not count.
-func WideRulesOf(set *policy.Set, w *identity.Workload, d policy.Direction) (wide WideRules) {
-	for _, p := range deciding(set, w, d) {
-		for _, r := range p.Rules(d) {
-			if r.Action != policy.ActionAllow || len(r.Ports) > 0 || !r.Expires.IsZero() {
-				continue
-			}
-			wide.Everyone = wide.Everyone || len(r.Peers) == 0
-			wide.Pods = wide.Pods || wide.Everyone || slices.ContainsFunc(r.Peers, isEveryone)
-			wide.World = wide.World || wide.Everyone || slices.ContainsFunc(r.Peers, isWorld)
-		}
-	}
-	return wide
-}
-
 // deciding returns the policies whose rules can decide in a direction of a workload. Isolation precedes the baseline tier.
 func deciding(set *policy.Set, w *identity.Workload, d policy.Direction) []*policy.Policy {
 	return slices.DeleteFunc(set.About(w, d), func(p *policy.Policy) bool {

@@ -81,7 +81,7 @@ func TestBaselineOpensNoIsolatedWorkload(t *testing.T) {
 	}
 	for namespace, want := range map[string]bool{"shop": false, "blog": true} {
 		w := &identity.Workload{ID: "a", Namespace: namespace, Name: "a"}
-		if r, wide := RestrictionsBy(set, w), WideRulesOf(set, w, policy.Ingress); wide.Pods != want || r.OpenToAll() != want {
+		if r, wide := RestrictionsBy(set, w), WideRulesOf(set, w, policy.Ingress); (wide.Reach == PodsIPv4|PodsIPv6) != want || r.OpenToAll() != want {
 			t.Errorf("%s: got %+v and %+v, want open %t", namespace, r, wide, want)
 		}
 	}

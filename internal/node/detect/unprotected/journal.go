@@ -95,7 +95,7 @@ func (w *Watcher) declaredByPlugin(ctx context.Context, read journals, f finding
 
 			// What an edit took depends on the labels of its time. Only its cause has them, so without one
 			// it must take the same with the recorded labels and with the current ones.
-			takenFrom := func(pod *identity.Workload) parts { return takenBy(edit, r, pod) & takenBy(overall, r, pod) }
+			takenFrom := func(pod *identity.Workload) parts { return takenBy(edit, set, r, pod) & takenBy(overall, set, r, pod) }
 			for _, pod := range f.workloads {
 				taken |= takenFrom(pod) & takenFrom(r.labeled(pod)) &^ byLabels
 			}
@@ -135,9 +135,12 @@ func (w *Watcher) lowers(m api.ModeEdit, r record, x *identity.Workload) bool {
 }
 
 // takenBy returns the parts that the edit of a policy takes from a workload, if no other policy gives them.
-func takenBy(edit api.PolicyText, r record, x *identity.Workload) (taken parts) {
+func takenBy(edit api.PolicyText, current *policy.Set, r record, x *identity.Workload) (taken parts) {
 	before, after := setOf(edit, edit.Before), setOf(edit, edit.After)
 	taken = openedBy(after, x) &^ openedBy(before, x)
+	if openedBy(current, x) != 0 { // the edit may have removed a Deny rule that preceded the wide rule of another policy
+		taken |= openedBeside(current, edit, after, x) &^ openedBeside(current, edit, before, x)
+	}
 	if l := after.Lookups(x); len(l.Policies) > 0 && !l.Restricted() { // one list can allow every name
 		taken |= lookups
 	}
@@ -151,6 +154,20 @@ func takenBy(edit api.PolicyText, r record, x *identity.Workload) (taken parts) 
 		return r.Parts
 	}
 	return taken | partsBy(before, x)&^partsBy(after, x)
+}
+
+// openedBeside is like openedBy for the current policies of a workload, with one version of an edited policy.
+func openedBeside(current *policy.Set, edit api.PolicyText, version *policy.Set, x *identity.Workload) parts {
+	isEdited := func(p *policy.Policy) bool { return p.Key() == policy.Key(edit.PolicyName) }
+	var list []policy.Policy
+	for _, p := range append(slices.DeleteFunc(current.Applying(x), isEdited), version.Policies()...) {
+		list = append(list, *p)
+	}
+	set, err := policy.NewSet(list...)
+	if err != nil {
+		return 0
+	}
+	return openedBy(set, x)
 }
 
 // setOf returns a set with one version of an edited policy. It is empty if that is absent or invalid.

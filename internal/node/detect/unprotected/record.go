@@ -48,12 +48,19 @@ const (
 	quarantined
 
 	// An isolated direction has these unless a rule allows all ports for every pod, or for every outside address.
-	fromPods
-	fromWorld
-	toPods
-	toWorld
+	fromPods4
+	fromWorld4
+	toPods4
+	toWorld4
+	fromPods6
+	fromWorld6
+	toPods6
+	toWorld6
 
-	isolation = ingress | egress
+	isolation           = ingress | egress
+	fromPods, fromWorld = fromPods4 | fromPods6, fromWorld4 | fromWorld6
+	toPods, toWorld     = toPods4 | toPods6, toWorld4 | toWorld6
+	ofIPv4              = fromPods4 | fromWorld4 | toPods4 | toWorld4
 )
 
 // sides has the parts of each direction.
@@ -82,14 +89,19 @@ func partsBy(set *policy.Set, w *identity.Workload) (p parts) {
 func openedBy(set *policy.Set, w *identity.Workload) (opened parts) {
 	for d, side := range sides {
 		wide := state.WideRulesOf(set, w, d)
+		if wide.Reach == 0 {
+			continue
+		}
 		if wide.Everyone {
 			opened |= side.isolated
 		}
-		if wide.Pods {
-			opened |= side.pods
-		}
-		if wide.World {
-			opened |= side.world
+		for class, part := range map[state.Reach]parts{
+			state.PodsIPv4: side.pods & ofIPv4, state.WorldIPv4: side.world & ofIPv4,
+			state.PodsIPv6: side.pods &^ ofIPv4, state.WorldIPv6: side.world &^ ofIPv4,
+		} {
+			if wide.Reach&class != 0 {
+				opened |= part
+			}
 		}
 	}
 	return opened

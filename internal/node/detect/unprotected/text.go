@@ -210,12 +210,23 @@ func lossText(words directory.Words, f finding) string {
 			gone &^= side.pods | side.world
 		}
 	}
-	for i, text := range []string{"all Deny rules", "the isolation of ingress", "the isolation of egress", "the restriction of DNS lookups",
-		"the restriction of calls from the " + words.Node(), "its quarantine",
-		"the restriction of calls from " + words.Pod() + "s", "the restriction of calls from outside",
-		"the restriction of calls to " + words.Pod() + "s", "the restriction of calls to outside"} {
-		if gone&(1<<i) != 0 {
-			texts = append(texts, text)
+	for _, x := range []struct {
+		parts parts
+		text  string
+	}{
+		{someRule, "all Deny rules"},
+		{ingress, "the isolation of ingress"},
+		{egress, "the isolation of egress"},
+		{lookups, "the restriction of DNS lookups"},
+		{closedNode, "the restriction of calls from the " + words.Node()},
+		{quarantined, "its quarantine"},
+		{fromPods, "the restriction of calls from " + words.Pod() + "s"},
+		{fromWorld, "the restriction of calls from outside"},
+		{toPods, "the restriction of calls to " + words.Pod() + "s"},
+		{toWorld, "the restriction of calls to outside"},
+	} {
+		if gone&x.parts != 0 {
+			texts = append(texts, x.text)
 		}
 	}
 	return strings.Join(texts, " and ")

@@ -497,6 +497,17 @@ func TestWideRules(t *testing.T) {
 		{after: "egress: [{to: [{ipBlock: {cidr: 0.0.0.0/0}}]}]", lost: "the restriction of calls to pods and the restriction of calls to outside;"},
 		{before: fromPods, after: "ingress: [{from: [{namespaceSelector: {}}, {network: world}]}]", lost: "the restriction of calls from outside;"},
 		{before: "egress: [{to: [{ipBlock: {cidr: '::/0'}}]}]", after: "egress: [{}]", lost: "the isolation of egress;"},
+		{
+			before: "egress: [{to: [{ipBlock: {cidr: '::/0'}}]}]", after: "egress: [{to: [{ipBlock: {cidr: '::/0'}}, {ipBlock: {cidr: 0.0.0.0/0}}]}]",
+			lost: "the restriction of calls to pods and the restriction of calls to outside;",
+		},
+		{after: "egress: [{to: [{ipBlock: {cidr: '::/0'}}]}]"}, // the pod has no such address
+		{after: "ingress: [{from: [{network: world}]}, {action: Deny, from: [{network: world}]}]"},
+		{after: "ingress: [{}, {action: Deny, from: [{network: world}]}]", lost: "the restriction of calls from pods;"},
+		{
+			after: "ingress: [{from: [{network: world}]}, {action: Deny, from: [{ipBlock: {cidr: 0.0.0.0/0, except: [192.0.2.0/24]}}]}]",
+			lost:  "the restriction of calls from outside;",
+		},
 		{after: "ingress: [{from: [{podSelector: {}}]}]"},
 		{after: "ingress: [{from: [{network: world}], ports: [{port: 443}]}]"},
 		{after: "ingress: [{from: [{namespaceSelector: {}}], expires: '2200-01-01T00:00:00Z'}]"},
@@ -522,6 +533,26 @@ func TestWideRules(t *testing.T) {
 			r.expect("shop/db lost the isolation of ingress")
 		})
 	}
+}
+
+func TestWideRuleLosesItsDenyRule(t *testing.T) {
+	r := newRig(t, inKubernetes)
+	r.run("shop/db")
+	r.object("shop/db", "podSelector: {}, policyTypes: [Ingress]")
+	r.object("shop/deny", "podSelector: {}, isolate: false, priority: 1, ingress: [{action: Deny, from: [{network: world}]}]")
+	r.label("shop", enforce)
+	r.expect()
+	r.object("shop/open", "podSelector: {}, ingress: [{from: [{network: world}]}]")
+	r.expect()
+
+	text := r.Desired.Snapshot().Policies.Set.Find(policy.Key{Kind: policy.KindPolicy, Namespace: "shop", Name: "deny"}).Text
+	r.object("shop/deny", "")
+	r.expect("shop/db lost the restriction of calls from outside;", "restore it: bulkhead undo 3;")
+
+	// The plugin has made that deletion, and records it late.
+	name := api.PolicyName{Kind: policy.KindPolicy, Namespace: "shop", Name: "deny"}
+	r.journal = []policyhistory.Entry{{Time: r.changes[0].Time, Policies: []api.PolicyText{{PolicyName: name, Before: text}}}}
+	r.expect()
 }
 
 // Undo refuses to edit a policy that a controller manages, but creates one that it has deleted.
