@@ -33,10 +33,15 @@ func (w *Watcher) undoing(ctx context.Context, l loss) []advice.Advice {
 	}
 	began := slices.MinFunc(l.findings, func(a, b finding) int { return a.began.Compare(b.began) }).began
 
+	var concerned []string
+	for _, f := range l.findings {
+		concerned = append(concerned, f.Namespace)
+	}
+
 	var undone, settled edits // the edits that the advice reverts, and those that must stay or need no undo
 	var permissions, causes []advice.Advice
 	later := newRewind(l.state.Policies.Set)
-	for _, c := range w.changesOf(ctx, l) {
+	for _, c := range w.changesIn(ctx, journals{}, concerned...) {
 		// A policy that only allows may be deleted shortly before the one that isolates. Without it, calls would break.
 		if c.time.Before(began.Add(-sameCause)) {
 			break
@@ -100,13 +105,10 @@ type attributed struct {
 	byCommands, byTools edits
 }
 
-// changesOf returns the changes that can be undone, newest first. It divides their edits as the plugin does for an undo.
-func (w *Watcher) changesOf(ctx context.Context, l loss) (out []attributed) {
-	var namespaces []string
-	for _, f := range l.findings {
-		namespaces = append(namespaces, f.Namespace)
-	}
-	h, commands := w.objectHistory(ctx), w.commandsIn(ctx, journals{}, namespaces...)
+// changesIn returns the changes that can be undone, newest first. It divides their edits in some namespaces as the plugin does
+// for an undo.
+func (w *Watcher) changesIn(ctx context.Context, read journals, namespaces ...string) (out []attributed) {
+	h, commands := w.objectHistory(ctx), w.commandsIn(ctx, read, namespaces...)
 	causes := policyhistory.CausesOf(slices.Concat(h.Changes, h.Earlier), commands)
 	for i, c := range h.Changes {
 		byCommands, byTools := edits{c.Policies, c.Modes}.where(func(j int, _ write) bool { return causes[i][j] != nil })

@@ -99,6 +99,22 @@ func (e enforcement) commandedVersions(commands []*policyhistory.Entry, namespac
 	return texts
 }
 
+// dropRewritten removes the versions of policies whose latest edit is that of another tool. It may have repeated the edit of a
+// command that was reverted since. The changes are sorted newest first.
+func dropRewritten(texts map[api.PolicyName]string, changes []attributed) {
+	isCommanded := map[api.PolicyName]bool{}
+	for _, c := range changes {
+		for _, e := range c.byCommands.policies {
+			isCommanded[e.PolicyName] = true
+		}
+		for _, e := range c.byTools.policies {
+			if !isCommanded[e.PolicyName] {
+				delete(texts, e.PolicyName)
+			}
+		}
+	}
+}
+
 // rememberChange adds a change to the recent ones. Beyond the limit, the last one stands for the later ones.
 func (w *Watcher) rememberChange(c change) {
 	w.forgetChanges(c.at)
@@ -127,7 +143,11 @@ func (w *Watcher) readCommands(ctx context.Context, read journals, sub subject, 
 		}
 		key := commandsKey{e.set, e.until, sub.Namespace}
 		if current.commanded[key] == nil {
-			current.commanded[key] = e.commandedVersions(w.commandsIn(ctx, read, sub.Namespace), sub.Namespace)
+			texts := e.commandedVersions(w.commandsIn(ctx, read, sub.Namespace), sub.Namespace)
+			if len(texts) > 0 {
+				dropRewritten(texts, w.changesIn(ctx, read, sub.Namespace))
+			}
+			current.commanded[key] = texts
 		}
 		if !maps.Equal(e.commanded, current.commanded[key]) {
 			l.enforced[i].commanded, l.compared = current.commanded[key], nil

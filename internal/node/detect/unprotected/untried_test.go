@@ -122,6 +122,13 @@ func TestAdviceEnforcesNoUntriedRules(t *testing.T) {
 			r.object("shop/allow", "")
 			r.label("shop", alert)
 		}, tryFirst},
+		"a tool repeats a recent command": {func(r *rig) {
+			r.command("shop/allow", "")
+			r.object("shop/allow", allowAPI)
+			r.pass(20 * time.Second)
+			r.object("shop/allow", "")
+			r.label("shop", alert)
+		}, tryFirst},
 		"enforcement began after the isolation": {func(r *rig) {
 			r.label("shop", alert)
 			r.object("shop/out", closeOut)
