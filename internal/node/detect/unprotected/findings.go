@@ -84,7 +84,7 @@ func (w *Watcher) findings(ctx context.Context, s *state.State, running members)
 		switch {
 		case f.lost != 0:
 			f.kind = kindLost
-			isDue = w.examineLoss(ctx, read, &f, current)
+			isDue = w.examineLoss(ctx, s, read, &f, current)
 		case renames[sub.Service] != nil && sub.quarantine == "" && !r.Accepted:
 			f.kind, f.rename = kindRenamed, renames[sub.Service]
 		case r.Stray && !isDecided(s, sub.Service):
@@ -122,16 +122,19 @@ func (w *Watcher) isExamined(ctx context.Context, s *state.State, sub subject, r
 
 // examineLoss removes the parts that commands have declared from a finding and from its record, and adds the causes of the rest.
 // It reports false while the loss is too recent for that.
-func (w *Watcher) examineLoss(ctx context.Context, read journals, f *finding, current *comparison) (isDue bool) {
+func (w *Watcher) examineLoss(ctx context.Context, s *state.State, read journals, f *finding, current *comparison) (isDue bool) {
 	w.readCommands(ctx, read, f.subject, current)
 	w.noteUntried(*f, current)
 	if !w.hasLasted(*f) {
 		return false
 	}
 
-	declared, deleted := w.declared(ctx, read, *f, current.set)
-	if declared &= f.lost; declared != 0 {
-		w.accept(f.subject, w.records[f.subject].Parts&^declared, deleted...)
+	// Accepting one command puts all of them in the past, also those that have taken something from absent pods.
+	r, all := w.records[f.subject], *f
+	all.workloads = r.withStandIns(f.workloads)
+	declared, deleted := w.declared(ctx, read, all, current.set)
+	if declared&f.lost != 0 {
+		w.accept(f.subject, r.Parts&^(declared&r.lostBy(s, f.subject, all.workloads...)), deleted...)
 		f.lost &^= declared
 	}
 
@@ -143,7 +146,7 @@ func (w *Watcher) examineLoss(ctx context.Context, read journals, f *finding, cu
 		return false
 	}
 
-	if r := w.records[f.subject]; f.lost&^f.now.written&^r.Missing != 0 {
+	if r = w.records[f.subject]; f.lost&^f.now.written&^r.Missing != 0 {
 		r.Missing |= f.lost &^ f.now.written
 		w.put(f.subject, r)
 	}

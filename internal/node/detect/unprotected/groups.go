@@ -16,7 +16,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// The pods of a service can differ in their protection, as a Deployment and its canary do, or the primary and the replicas of a
+// The pods of a service can differ in their policies, as a Deployment and its canary do, or the primary and the replicas of a
 // database. The record then has a group for each set of pods that the policies treat alike, and a pod is compared with its
 // group. A group stays for a while after its last pod, so the return of a weaker pod is no loss.
 
@@ -142,7 +142,6 @@ func (r record) expectedOf(x *identity.Workload) parts {
 // regrouped returns the record for the running pods of a service that lacks nothing, with their groups and parts.
 func (r record) regrouped(s *state.State, sub subject, workloads []*identity.Workload, now time.Time) record {
 	common := protectionOf(s, sub, workloads...)
-	differs := func(x *identity.Workload) bool { return protectionOf(s, sub, x) != common }
 
 	// A service that is only partly in mode enforce gains nothing, because no command could restore that state.
 	partsOf := func(x *identity.Workload, had parts) parts {
@@ -164,7 +163,7 @@ func (r record) regrouped(s *state.State, sub subject, workloads []*identity.Wor
 
 	next := r
 	next.Parts, next.grouping = common.active(), grouping{}
-	if len(absent) == 0 && (len(workloads) == 1 || !slices.ContainsFunc(workloads, differs)) {
+	if len(absent) == 0 && areAlike(s, workloads) {
 		return next
 	}
 
@@ -191,6 +190,14 @@ func (r record) regrouped(s *state.State, sub subject, workloads []*identity.Wor
 		next.Parts |= g.Parts
 	}
 	return next
+}
+
+// areAlike reports whether some pods have the same policies and the same mode.
+func areAlike(s *state.State, workloads []*identity.Workload) bool {
+	first, set := workloads[0], s.Policies.Set
+	return !slices.ContainsFunc(workloads[1:], func(x *identity.Workload) bool {
+		return modeOf(s, x) != modeOf(s, first) || !slices.Equal(set.Applying(x), set.Applying(first))
+	})
 }
 
 // selectedKeys returns the keys in the selectors of the policies that apply to some pods.

@@ -44,12 +44,10 @@ func nameOf(c state.Controller) string { return c.Kind + "/" + c.Name }
 // relabeled returns the labeling of some pods. roles are the keys in which recent ones have differed.
 func (l labeling) relabeled(workloads []*identity.Workload, roles []string) labeling {
 	next := labeling{Labels: maps.Clone(workloads[0].Labels), Varying: roles}
-	maps.DeleteFunc(next.Labels, func(key, _ string) bool { return naming.PerWorkload[key] })
 	for _, x := range workloads[1:] {
-		keys := differingKeys(workloads[0].Labels, x.Labels)
-		maps.DeleteFunc(next.Labels, func(key, _ string) bool { return slices.Contains(keys, key) })
-		next.Varying = ordered.Union(next.Varying, keys)
+		next.Varying = ordered.Union(next.Varying, differingKeys(workloads[0].Labels, x.Labels))
 	}
+	maps.DeleteFunc(next.Labels, func(key, _ string) bool { return next.isPerPod(key) })
 
 	if len(labels.Set(next.Labels).String())+keyBytes(next.Varying) > maxLabelBytes {
 		next = labeling{}

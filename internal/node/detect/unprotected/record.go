@@ -132,9 +132,13 @@ func protectionOf(s *state.State, sub subject, workloads ...*identity.Workload) 
 	p := protection{^quarantined, policy.Enforce}
 	for _, w := range workloads {
 		p.written &= partsBy(s.Policies.Set, w)
-		p.mode = min(p.mode, s.Modes.ModeOf(identity.Peer{Kind: identity.Pod, Workload: w}))
+		p.mode = min(p.mode, modeOf(s, w))
 	}
 	return p
+}
+
+func modeOf(s *state.State, w *identity.Workload) policy.Mode {
+	return s.Modes.ModeOf(identity.Peer{Kind: identity.Pod, Workload: w})
 }
 
 // record is the last known protection of a subject. That of an unprotected service only shows that it is not new.

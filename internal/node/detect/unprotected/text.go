@@ -188,7 +188,7 @@ func (w *Watcher) mismatches(s *state.State, group []finding) (list []string) {
 			isLeftOut := func(x *identity.Workload) bool {
 				return !isSelected(x) && (len(r.Labels) == 0 || isSelected(r.labeled(x)))
 			}
-			if p != nil && (slices.ContainsFunc(f.workloads, isLeftOut) || !slices.ContainsFunc(f.workloads, isSelected)) {
+			if p != nil && (slices.ContainsFunc(f.workloads, isLeftOut) || !slices.ContainsFunc(r.withStandIns(f.workloads), isSelected)) {
 				list = append(list, fmt.Sprintf("%s (%s)", name, metav1.FormatLabelSelector(&p.Spec.PodSelector)))
 			}
 		}

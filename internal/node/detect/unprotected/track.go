@@ -10,6 +10,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/directory"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
+	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -256,14 +257,18 @@ func (w *Watcher) isOpenElsewhere(s *state.State, sub subject) bool {
 // update makes the current state the record of a service whose running workloads lack nothing.
 func (w *Watcher) update(s *state.State, sub subject, workloads []*identity.Workload, now time.Time) {
 	old := w.records[sub]
-	r := old.regrouped(s, sub, workloads, now)
+	r := w.describe(s, workloads, old.regrouped(s, sub, workloads, now))
 	r.Stray = r.Stray && protectionOf(s, sub, workloads...).active()&isolation == 0
+	if len(r.Groups) == 0 || r.lostBy(s, sub, r.withStandIns(workloads)...) == 0 {
+		w.raise(sub, r, now)
+		return
+	}
 
-	// If an absent pod would lack something, the other fields stay until it returns. They show whether a command declared that.
-	switch {
-	case len(r.Groups) == 0 || r.lostBy(s, sub, r.withStandIns(workloads)...) == 0:
-		w.raise(sub, w.describe(s, workloads, r), now)
-	case !r.grouping.equal(old.grouping):
+	// An absent pod would lack something. When it returns, the record must still show whether a command has declared that.
+	r.Policies, r.ModeFrom = ordered.Union(old.Policies, r.Policies), old.ModeFrom
+	r.Policies = r.Policies[:min(len(r.Policies), maxPolicies)]
+	r.Missing, r.Untried = old.Missing, old.Untried
+	if !r.grouping.equal(old.grouping) || !slices.Equal(r.Policies, old.Policies) {
 		w.put(sub, r)
 	}
 }
