@@ -17,7 +17,7 @@ func init() {
 	// Another tool lowers the mode, and narrows the policies too.
 	actions["lose-narrowed"] = &action{name: "lose-narrowed", args: "PROJECT", take: (*player).loseNarrowed}
 
-	// One pod of a service has a stricter policy, and runs alone while the other is replaced.
+	// One pod of a service has a stricter policy, and runs alone while the other is replaced. Then it loses that policy.
 	actions["replace-weaker"] = &action{name: "replace-weaker", args: "SERVICE", take: (*player).replaceWeaker}
 }
 
@@ -40,8 +40,8 @@ func (g *generator) losses(d dice) []string {
 
 // A lossAlert is an open alert of the kind unprotected.
 type lossAlert struct {
-	Reason, Severity, Advice string
-	Details                  struct {
+	ID, Reason, Severity, Advice string
+	Details                      struct {
 		Acked  string
 		Advice []advice
 	}

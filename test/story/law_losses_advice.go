@@ -81,7 +81,8 @@ func (c *cluster) lowerModes(project string) (revert func()) {
 	return func() { write("enforce") }
 }
 
-// replaceWeaker is the part of law 16 that the replacement of a pod is no loss. The service must have two pods and no policy.
+// replaceWeaker is the part of law 16 that the replacement of a weaker pod is no loss, while the deletion of the other pod's
+// policy is one. The service must have two pods and no policy.
 func (p *player) replaceWeaker(args []string) {
 	c, s := p.prepareLoss(), p.service(args[0])
 	if c == nil || s == nil || len(s.pods) != 2 {
@@ -97,11 +98,12 @@ func (p *player) replaceWeaker(args []string) {
 			"ingress": []object{{"ports": []object{{"protocol": "TCP"}, {"protocol": "UDP"}}}},
 		},
 	}
+	var afterReplacement []alert
+	var afterDeletion []lossAlert
 	t := p.turn("lose", func(t *turn) {
 		t.rewrites = true
 		c.api.mergePatch(podObject(s.pods[1]), toJSON(object{"metadata": object{"labels": object{roleLabel: "last"}}}))
 		c.api.put(strict)
-		defer c.api.remove(strict)
 		p.settle()
 		time.Sleep(newServiceDelay)
 
@@ -109,10 +111,17 @@ func (p *player) replaceWeaker(args []string) {
 		time.Sleep(newServiceDelay)
 		must(p.startPod(s))
 		time.Sleep(unprotectedDelay)
+		afterReplacement = filter(p.terminal.alerts(), func(a alert) bool { return a.Kind == "unprotected" })
+
+		c.api.remove(strict)
+		poll(patience, func() bool { afterDeletion = p.terminal.highLossAlerts(); return len(afterDeletion) > 0 })
+		for _, a := range afterDeletion {
+			p.executeNoted("alerts", "ack", a.ID)
+		}
 	})
 
 	p.checkLaw(16, func(k *checker) {
-		all := filter(p.terminal.alerts(), func(a alert) bool { return a.Kind == "unprotected" })
-		k.require(t, "replacement-is-no-loss", len(all) == 0, "got the alerts %+v, want none", all)
+		k.require(t, "replacement-is-no-loss", len(afterReplacement) == 0, "got the alerts %+v, want none", afterReplacement)
+		k.require(t, "one-alert", len(afterDeletion) == 1, "got the alerts %+v, want one", afterDeletion)
 	})
 }

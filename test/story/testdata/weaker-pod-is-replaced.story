@@ -1,4 +1,4 @@
-# A service loses nothing when its weaker pod returns.
+# A service loses nothing when its weaker pod returns, but does when the other pod loses its policy.
 platform kubernetes
 deploy shop/web tier=front
 deploy shop/db tier=data
