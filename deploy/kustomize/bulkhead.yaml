@@ -2527,7 +2527,7 @@ rules:
 - apiGroups: [batch]
   resources: [cronjobs]
   verbs: [list]
-# Controllers without replicas, whose labels are no typo in a policy.
+# Controllers without replicas, whose labels are no typo in a policy, and the templates that the labels of pods come from.
 - apiGroups: [apps]
   resources: [deployments, statefulsets]
   verbs: [list]
