@@ -2,7 +2,6 @@ package state
 
 import (
 	"cmp"
-	"net/netip"
 	"slices"
 	"strings"
 
@@ -33,7 +32,7 @@ type WideRules struct {
 }
 
 // WideRulesOf returns those of a workload. A rule that expires, such as that of a trial, does not count. Neither do the peers
-// that an earlier rule denies on all ports, or an address family that the workload lacks.
+// that an earlier rule denies on all ports.
 func WideRulesOf(set *policy.Set, w *identity.Workload, d policy.Direction) (wide WideRules) {
 	var denied Reach
 	passed := map[policy.Tier]bool{} // some peers skip the rest of the tier
@@ -46,7 +45,7 @@ func WideRulesOf(set *policy.Set, w *identity.Workload, d policy.Direction) (wid
 		case r.Action == policy.ActionAllow && len(r.Peers) == 0 && denied == 0:
 			return WideRules{true, allPeers}
 		case r.Action == policy.ActionAllow:
-			wide.Reach |= r.reach() &^ denied & familiesOf(w)
+			wide.Reach |= r.reach() &^ denied
 		}
 	}
 	return wide
@@ -108,16 +107,4 @@ func (r rankedRule) reach() (all Reach) {
 		}
 	}
 	return all
-}
-
-// familiesOf returns the classes that can reach a workload. A stand-in has no addresses, and may get any.
-func familiesOf(w *identity.Workload) Reach {
-	reach := allPeers
-	if len(w.Addrs) > 0 && !slices.ContainsFunc(w.Addrs, netip.Addr.Is4) {
-		reach &^= allIPv4
-	}
-	if len(w.Addrs) > 0 && !slices.ContainsFunc(w.Addrs, netip.Addr.Is6) {
-		reach &^= allIPv6
-	}
-	return reach
 }

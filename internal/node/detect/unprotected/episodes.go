@@ -38,7 +38,9 @@ func (w *Watcher) acceptAcknowledged(s *state.State, running members, listed []a
 	}
 	for sub, r := range w.records {
 		if r.Alert.Name != "" && acknowledged[r.Alert.Name] {
-			r.Parts &^= r.lostBy(s, sub, r.withStandIns(running.workloadsOf(s, sub))...)
+			for _, pods := range r.divide(r.withStandIns(running.workloadsOf(s, sub))) {
+				r = r.without(pods[0], r.lostBy(s, sub, pods...))
+			}
 			r.Since, r.Stray, r.Accepted, r.Alert = w.env.Now(), false, true, episode{}
 			w.put(sub, r)
 			delete(w.lapses, sub)

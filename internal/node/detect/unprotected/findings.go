@@ -112,12 +112,7 @@ func (w *Watcher) findings(ctx context.Context, s *state.State, running members)
 // isExamined reports whether a subject can have a finding. An alert about a loss stays open while its subject is stopped, because
 // the next workload would lack the same, and ends with the subject's deletion.
 func (w *Watcher) isExamined(ctx context.Context, s *state.State, sub subject, running members) bool {
-	r := w.records[sub]
-	if len(running[sub]) > 0 || r.Alert.Kind != kindLost {
-		return len(running[sub]) > 0
-	}
-	next := running.workloadsOf(s, sub)
-	return next == nil || !(relabeler{w, s}).isDeleted(ctx, r, next[0])
+	return len(running[sub]) > 0 || w.records[sub].Alert.Kind == kindLost && !w.isDeleted(ctx, s, sub)
 }
 
 // examineLoss removes the parts that commands have declared from a finding and from its record, and adds the causes of the rest.
@@ -130,12 +125,20 @@ func (w *Watcher) examineLoss(ctx context.Context, s *state.State, read journals
 	}
 
 	// Accepting one command puts all of them in the past, also those that have taken something from absent pods.
-	r, all := w.records[f.subject], *f
-	all.workloads = r.withStandIns(f.workloads)
-	declared, deleted := w.declared(ctx, read, all, current.set)
-	if declared&f.lost != 0 {
-		w.accept(f.subject, r.Parts&^(declared&r.lostBy(s, f.subject, all.workloads...)), deleted...)
-		f.lost &^= declared
+	r := w.records[f.subject]
+	lowered := r
+	var deleted []string
+	for _, pods := range r.divide(r.withStandIns(f.workloads)) {
+		if lost := r.lostBy(s, f.subject, pods...); lost != 0 {
+			declared, policies := w.declared(ctx, read, finding{subject: f.subject, workloads: pods}, current.set)
+			if declared&lost != 0 {
+				lowered, deleted = lowered.without(pods[0], declared&lost), append(deleted, policies...)
+			}
+		}
+	}
+	if lowered.Parts != r.Parts || !lowered.grouping.equal(r.grouping) {
+		w.accept(f.subject, lowered, deleted...)
+		f.now, f.lost = lowered.protectionIn(s, f.subject, f.workloads...), lowered.lostBy(s, f.subject, f.workloads...)
 	}
 
 	// The time before the remaining causes does not count, because their command may not be recorded yet.

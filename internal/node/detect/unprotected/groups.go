@@ -41,8 +41,12 @@ type group struct {
 	Controller string          `json:"controller,omitempty"`
 	Pod        string          `json:"pod,omitempty"`    // the name of one of the pods
 	Labels     identity.Labels `json:"labels,omitempty"` // of that pod, with the derived ones
-	Parts      parts           `json:"parts,omitempty"`  // only those that the record has too count
-	Ended      time.Time       `json:"ended,omitzero"`   // zero while one of the pods runs
+	Parts      parts           `json:"parts,omitempty"`
+	Ended      time.Time       `json:"ended,omitzero"` // zero while one of the pods runs
+}
+
+func newGroup(x *identity.Workload, has parts) group {
+	return group{Controller: controllerName(x), Pod: x.Name, Labels: x.NativeLabels(), Parts: has}
 }
 
 func controllerName(x *identity.Workload) string {
@@ -99,6 +103,27 @@ func (g grouping) isTooLarge() bool {
 	return size > maxGroupBytes
 }
 
+// selectsAlike reports whether the recorded policies cannot tell two pods apart.
+func (g grouping) selectsAlike(a, b *identity.Workload) bool {
+	return !slices.ContainsFunc(g.Selected, func(key string) bool {
+		x, isInA := a.Label(key)
+		y, isInB := b.Label(key)
+		return isInA != isInB || x != y
+	})
+}
+
+// divide returns the sets of pods that the recorded policies select alike. An edit takes the same from all pods of a set.
+func (g grouping) divide(workloads []*identity.Workload) (sets [][]*identity.Workload) {
+	for _, x := range workloads {
+		i := slices.IndexFunc(sets, func(set []*identity.Workload) bool { return g.selectsAlike(set[0], x) })
+		if i < 0 {
+			i, sets = len(sets), append(sets, nil)
+		}
+		sets[i] = append(sets[i], x)
+	}
+	return sets
+}
+
 // withStandIns returns some pods of the service, and one for each group that has none of them.
 func (g grouping) withStandIns(workloads []*identity.Workload) []*identity.Workload {
 	all := slices.Clip(workloads)
@@ -120,8 +145,8 @@ func (r record) expectedOf(x *identity.Workload) parts {
 	// Roles move between controllers too, so a pod may replace that of another one, unless a rollout has changed its labels.
 	controller := controllerName(x)
 	isOwn := func(g group) bool { return g.Controller == controller }
-	isUnchanged := func(g group) bool { return isOwn(g) && templateOf(g.Labels) == templateOf(x.Labels) }
-	isRolledOut := slices.ContainsFunc(r.Groups, isOwn) && !slices.ContainsFunc(r.Groups, isUnchanged)
+	hasTemplate := func(g group) bool { return isOwn(g) && templateOf(g.Labels) == templateOf(x.Labels) }
+	isOfNewTemplate := slices.ContainsFunc(r.Groups, isOwn) && !slices.ContainsFunc(r.Groups, hasTemplate)
 
 	matching, weakest, isKnown := r.Parts, r.Parts, false
 	for _, g := range r.Groups {
@@ -129,7 +154,7 @@ func (r record) expectedOf(x *identity.Workload) parts {
 		if isNear {
 			weakest &= g.Parts
 		}
-		if (isNear || !isRolledOut) && g.matches(x, r.Selected) {
+		if (isNear || !isOfNewTemplate) && g.matches(x, r.Selected) {
 			matching, isKnown = matching&g.Parts, true
 		}
 	}
@@ -143,9 +168,9 @@ func (r record) expectedOf(x *identity.Workload) parts {
 func (r record) regrouped(s *state.State, sub subject, workloads []*identity.Workload, now time.Time) record {
 	common := protectionOf(s, sub, workloads...)
 
-	// A service that is only partly in mode enforce gains nothing, because no command could restore that state.
+	// In a service that is not enforced, a pod without an owner may have the mode of its namespace. It gains nothing by that.
 	partsOf := func(x *identity.Workload, had parts) parts {
-		if common.mode != policy.Enforce {
+		if common.mode != policy.Enforce && !slices.ContainsFunc(s.Policies.Set.Applying(x), carriesMode) {
 			return protectionOf(s, sub, x).active() & had
 		}
 		return protectionOf(s, sub, x).active()
@@ -156,7 +181,7 @@ func (r record) regrouped(s *state.State, sub subject, workloads []*identity.Wor
 	for _, g := range r.Groups {
 		g.Ended = cmp.Or(g.Ended, now.UTC())
 		if g.isAwaited(now) && !slices.ContainsFunc(workloads, func(x *identity.Workload) bool { return g.contains(x, r.Selected) }) {
-			g.Parts = g.Parts&r.Parts | partsOf(g.standIn(workloads[0]), 0)
+			g.Parts |= partsOf(g.standIn(workloads[0]), 0)
 			absent = append(absent, g)
 		}
 	}
@@ -174,7 +199,7 @@ func (r record) regrouped(s *state.State, sub subject, workloads []*identity.Wor
 	for _, x := range workloads {
 		i := slices.IndexFunc(all.Groups, func(g group) bool { return g.contains(x, all.Selected) })
 		if has := partsOf(x, r.expectedOf(x)); i < 0 {
-			all.Groups = append(all.Groups, group{Controller: controllerName(x), Pod: x.Name, Labels: x.NativeLabels(), Parts: has})
+			all.Groups = append(all.Groups, newGroup(x, has))
 		} else {
 			all.Groups[i].Parts &= has
 		}
@@ -185,11 +210,34 @@ func (r record) regrouped(s *state.State, sub subject, workloads []*identity.Wor
 		return next
 	}
 
-	next.grouping = all
-	for _, g := range all.Groups {
-		next.Parts |= g.Parts
+	return r.withGroups(all)
+}
+
+func (r record) withGroups(g grouping) record {
+	r.Parts, r.grouping = 0, g
+	for _, x := range g.Groups {
+		r.Parts |= x.Parts
 	}
-	return next
+	return r
+}
+
+// without returns the record in which some parts are no longer expected of a pod, or of the pods that policies select alike.
+func (r record) without(x *identity.Workload, taken parts) record {
+	if len(r.Groups) == 0 {
+		r.Parts &^= taken
+		return r
+	}
+	next := r.grouping
+	next.Groups = slices.Clone(r.Groups)
+	if !slices.ContainsFunc(r.Groups, func(g group) bool { return g.contains(x, r.Selected) }) {
+		next.Groups = append(next.Groups, newGroup(x, r.expectedOf(x)))
+	}
+	for i, g := range next.Groups {
+		if g.matches(x, r.Selected) {
+			next.Groups[i].Parts &^= taken
+		}
+	}
+	return r.withGroups(next)
 }
 
 // areAlike reports whether some pods have the same policies and the same mode.
@@ -217,18 +265,21 @@ func selectedKeys(set *policy.Set, workloads []*identity.Workload) (keys []strin
 }
 
 // roleKeys returns the selected keys in which the groups of one template differ, or which are among some earlier roles.
-func (g grouping) roleKeys(earlier []string) []string {
-	return slices.DeleteFunc(slices.Clone(g.Selected), func(key string) bool {
+func (g grouping) roleKeys(earlier []string) (roles []string) {
+	for _, key := range g.Selected {
+		isRole := slices.Contains(earlier, key)
 		values := map[[2]string]string{}
 		for _, x := range g.Groups {
 			template := [2]string{x.Controller, templateOf(x.Labels)}
-			if other, isKnown := values[template]; isKnown && other != x.Labels[key] {
-				return false
-			}
+			other, isKnown := values[template]
+			isRole = isRole || isKnown && other != x.Labels[key]
 			values[template] = x.Labels[key]
 		}
-		return !slices.Contains(earlier, key)
-	})
+		if isRole {
+			roles = append(roles, key)
+		}
+	}
+	return roles
 }
 
 // forgetRolledOut removes the absent groups that a rollout has replaced with pods of the same role. Their pods return only
@@ -240,8 +291,9 @@ func (w *Watcher) forgetRolledOut(ctx context.Context, s *state.State, running m
 		r := w.records[sub]
 		isRolledOut := func(old group) bool {
 			succeeds := func(g group) bool {
+				differs := func(key string) bool { return g.Labels[key] != old.Labels[key] }
 				return !g.isAbsent() && g.Controller == old.Controller && templateOf(g.Labels) != templateOf(old.Labels) &&
-					old.matches(g.standIn(workloads[0]), r.Roles)
+					!slices.ContainsFunc(r.Roles, differs)
 			}
 			if !old.isAbsent() || !slices.ContainsFunc(r.Groups, succeeds) {
 				return false
@@ -250,8 +302,7 @@ func (w *Watcher) forgetRolledOut(ctx context.Context, s *state.State, running m
 			return i >= 0 && !w.keepsTemplates(ctx, s, workloads[i])
 		}
 		if kept := slices.DeleteFunc(slices.Clone(r.Groups), isRolledOut); len(kept) < len(r.Groups) {
-			r.Groups = kept
-			w.put(sub, r)
+			w.put(sub, r.withGroups(grouping{kept, r.Selected, r.Roles}))
 		}
 	}
 }
@@ -274,6 +325,6 @@ func (w *Watcher) keepsTemplates(ctx context.Context, s *state.State, x *identit
 	if x.Labels[argoTemplateLabel] != "" {
 		return true
 	}
-	c, found := relabeler{w, s}.controllerOf(ctx, x)
+	c, found := w.controllerOf(ctx, s, x)
 	return found && !c.Rolls
 }

@@ -561,3 +561,86 @@ func TestPluginDeletesPolicyOfOneTrack(t *testing.T) {
 		r.expect()
 	}
 }
+
+// Each track of a service has its own Deployment and policy. An edit for one of them says nothing about the other.
+func TestTracksHaveTheirOwnLosses(t *testing.T) {
+	const lost = "shop/web lost the isolation of ingress"
+	spec := func(track string) string {
+		return "podSelector: {matchLabels: {track: " + track + "}}, policyTypes: [Ingress]"
+	}
+	retireBlue := func(r *rig, remove func(name, spec string)) {
+		r.end("blue")
+		r.pass(20 * time.Second)
+		remove("shop/blue", "")
+		r.pass(2 * time.Minute)
+	}
+	renameGreen := func(r *rig, from, to string) {
+		r.object(from, "")
+		r.pass(5 * time.Second)
+		r.object(to, spec("green"))
+		r.pass(20 * time.Second)
+	}
+	for name, tt := range map[string]struct {
+		happen func(*rig)
+		want   []string
+	}{
+		"a command retires one, and a tool opens the other": {want: []string{lost}, happen: func(r *rig) {
+			retireBlue(r, r.command)
+			r.object("shop/green", "")
+			r.pass(10 * time.Minute)
+		}},
+		"a command opens one, and a tool the other": {want: []string{lost}, happen: func(r *rig) {
+			r.command("shop/blue", "")
+			r.object("shop/green", "")
+		}},
+		"a tool retires one, and opens the other": {want: []string{lost, "restore it: bulkhead undo 3;"}, happen: func(r *rig) {
+			retireBlue(r, r.object)
+			r.object("shop/green", spec("gren"))
+		}},
+		"it retires one, and renames the other policy twice": {happen: func(r *rig) {
+			retireBlue(r, r.object)
+			renameGreen(r, "shop/green", "shop/second")
+			renameGreen(r, "shop/second", "shop/third")
+		}},
+		"it retires both": {happen: func(r *rig) {
+			retireBlue(r, r.object)
+			r.object("shop/green", "")
+			r.pass(5 * time.Second)
+			r.end("green")
+		}},
+		"the undo of the first loss would not end the second": {want: []string{lost, "bulkhead protect shop/web;"}, happen: func(r *rig) {
+			r.object("shop/blue", "")
+			r.expect("bulkhead undo 2")
+			r.object("shop/green", spec("gren"))
+		}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newRig(t, inKubernetes)
+			r.runWeb("blue", "blue", identity.ByOwner)
+			r.runWeb("green", "green", identity.ByOwner)
+			r.objects(map[string]string{"shop/blue": spec("blue"), "shop/green": spec("green")})
+			r.label("shop", enforce)
+			r.expect()
+
+			tt.happen(r)
+			if r.expect(tt.want...); len(tt.want) == 0 && len(r.alerts) > 0 {
+				t.Errorf("got %q, want no alert at any time", r.alerts[0].Reason)
+			}
+		})
+	}
+}
+
+func TestPolicyEnforcesOnlyThePrimary(t *testing.T) {
+	r := newRig(t)
+	r.run("shop/db")
+	primary := *r.db()
+	replica := primary
+	replica.ID, replica.Name, replica.Addrs = "shop/replica", "shop-db-2", []netip.Addr{netip.MustParseAddr("10.9.9.9")}
+	primary.Labels = patched(primary.Labels, identity.Labels{"role": "primary"})
+	r.Index.Upsert(primary)
+	r.Index.Upsert(replica)
+	r.write(strings.Replace(shopPolicy, "com.docker.compose.project: shop", "role: primary", 1))
+	r.expect()
+	r.write("")
+	r.expect("shop/db lost mode enforce (now learn) and the isolation of ingress")
+}

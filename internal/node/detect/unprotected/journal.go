@@ -105,7 +105,9 @@ func (w *Watcher) declaredByPlugin(ctx context.Context, read journals, f finding
 			for _, c := range w.lapseOf(f.subject).causes {
 				if slices.ContainsFunc(c.policies, isEdit) {
 					for _, pod := range c.from {
-						taken |= c.taken & takenFrom(pod)
+						if r.selectsAlike(pod, x) {
+							taken |= c.taken & takenFrom(pod)
+						}
 					}
 				}
 			}
@@ -148,8 +150,7 @@ func takenBy(edit api.PolicyText, current *policy.Set, r record, x *identity.Wor
 		return taken
 	}
 
-	enforces := func(p *policy.Policy) bool { return p.WorkloadMode() == policy.Enforce }
-	dropsMode := slices.ContainsFunc(before.Applying(x), enforces) && !slices.ContainsFunc(after.Applying(x), enforces)
+	dropsMode := slices.ContainsFunc(before.Applying(x), carriesMode) && !slices.ContainsFunc(after.Applying(x), carriesMode)
 	if dropsMode && r.ModeFrom == api.ModeFromPolicy {
 		return r.Parts
 	}

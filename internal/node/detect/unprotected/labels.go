@@ -25,17 +25,18 @@ const (
 	templateWait = time.Second
 )
 
-// labeling is the part of a record that describes the labels of its pods. It is zero outside Kubernetes, and if they are too long.
+// labeling is the part of a record that describes the labels of its pods. It is zero outside Kubernetes.
 type labeling struct {
-	Labels  identity.Labels `json:"labels,omitempty"`  // that the pods had in common, without those that a controller generates
+	Labels  identity.Labels `json:"labels,omitempty"`  // that the pods had in common; nil if they are too long
 	Varying []string        `json:"varying,omitempty"` // the keys in which they differed
+	Owners  []string        `json:"owners,omitempty"`  // their Deployments and StatefulSets, as far as the pods show them
 	Origin  origin          `json:"origin,omitzero"`
 }
 
-// origin is what the Deployments and StatefulSets of a service have shown about its labels.
+// origin is what the API server has shown about the Deployments and StatefulSets of a service.
 type origin struct {
-	IsRead      bool     `json:"read,omitempty"`        // for the current labels
-	Controllers []string `json:"controllers,omitempty"` // as KIND/NAME; empty unless each pod had one
+	IsRead      bool     `json:"read,omitempty"`        // since the other fields of the labeling have changed
+	Controllers []string `json:"controllers,omitempty"` // as KIND/NAME; empty if a pod had none, or beyond the limit
 	Assigned    []string `json:"assigned,omitempty"`    // the keys in which the pods differed from their templates
 }
 
@@ -51,6 +52,14 @@ func (l labeling) relabeled(workloads []*identity.Workload, roles []string) labe
 
 	if len(labels.Set(next.Labels).String())+keyBytes(next.Varying) > maxLabelBytes {
 		next = labeling{}
+	}
+	for _, x := range workloads {
+		if kind := restart.ControllerKind(x.Labels); kind == "deployment" || kind == "statefulset" {
+			next.Owners = ordered.Union(next.Owners, []string{kind + "/" + controllerName(x)})
+		}
+		if keyBytes(next.Owners) > maxLabelBytes {
+			return labeling{}
+		}
 	}
 	if next.equal(l) {
 		next.Origin = l.Origin
@@ -78,7 +87,7 @@ func keyBytes(keys []string) (n int) {
 }
 
 func (l labeling) equal(other labeling) bool {
-	return maps.Equal(l.Labels, other.Labels) && slices.Equal(l.Varying, other.Varying)
+	return maps.Equal(l.Labels, other.Labels) && slices.Equal(l.Varying, other.Varying) && slices.Equal(l.Owners, other.Owners)
 }
 
 // isPerPod reports whether pods get a label individually, so that no value of it is right for all.
@@ -104,39 +113,37 @@ func (l labeling) labeled(x *identity.Workload) *identity.Workload {
 	return &then
 }
 
-// readOrigins reads the controllers of the protected services whose labels have changed.
+// readOrigins reads the controllers of the protected services whose labels or owners have changed.
 func (w *Watcher) readOrigins(ctx context.Context, s *state.State, running members) {
 	ctx, cancel := context.WithTimeout(ctx, journalWait)
 	defer cancel()
 	began := w.env.Now()
 	for sub, workloads := range running {
 		r := w.records[sub]
-		if r.Origin.IsRead || len(r.Labels) == 0 || w.lapses[sub] != nil || restart.ControllerKind(workloads[0].Labels) == "" {
+		if r.Origin.IsRead || len(r.Owners) == 0 || w.lapses[sub] != nil {
 			continue
 		}
 		if ctx.Err() != nil || w.env.Now().Sub(began) > templateWait {
 			return
 		}
-		if r.Origin = (relabeler{w, s}).originOf(ctx, r.Labels, workloads); r.Origin.IsRead {
+		if r.Origin = w.originOf(ctx, s, r.Labels, workloads); r.Origin.IsRead {
 			w.put(sub, r)
 		}
 	}
 }
 
 // originOf compares the common labels of some pods with their templates. The result is zero if it cannot read those.
-func (l relabeler) originOf(ctx context.Context, common identity.Labels, workloads []*identity.Workload) origin {
+func (w *Watcher) originOf(ctx context.Context, s *state.State, common identity.Labels, workloads []*identity.Workload) origin {
 	o := origin{IsRead: true}
 	for _, x := range workloads {
-		list, isRead := l.controllersNear(ctx, x)
-		if !isRead {
-			return origin{}
-		}
-		c, found := controllerAmong(list, x)
+		c, found := w.controllerOf(ctx, s, x)
 		if !found {
-			return origin{IsRead: true}
+			return origin{IsRead: w.controllersIn(ctx, s, x.Namespace).isRead}
 		}
 		o.Controllers = ordered.Union(o.Controllers, []string{nameOf(c)})
-		o.Assigned = ordered.Union(o.Assigned, differingKeys(common, c.Labels))
+		if len(common) > 0 {
+			o.Assigned = ordered.Union(o.Assigned, differingKeys(common, c.Labels))
+		}
 	}
 	if keyBytes(o.Controllers)+keyBytes(o.Assigned) > maxLabelBytes {
 		return origin{IsRead: true}
@@ -144,11 +151,12 @@ func (l relabeler) originOf(ctx context.Context, common identity.Labels, workloa
 	return o
 }
 
-// isDeleted reports whether all controllers of a service without pods are gone. x stands in for its next pod.
-func (l relabeler) isDeleted(ctx context.Context, r record, x *identity.Workload) bool {
+// isDeleted reports whether all controllers of a service are gone.
+func (w *Watcher) isDeleted(ctx context.Context, s *state.State, sub subject) bool {
+	r := w.records[sub]
 	if len(r.Origin.Controllers) == 0 {
 		return false
 	}
-	list, isRead := l.controllersNear(ctx, x)
-	return isRead && !slices.ContainsFunc(list, r.knows)
+	read := w.controllersIn(ctx, s, sub.Namespace)
+	return read.isRead && !slices.ContainsFunc(read.list, r.knows)
 }

@@ -3,6 +3,7 @@ package unprotected
 import (
 	"context"
 	"maps"
+	"strings"
 	"time"
 
 	"sigs.k8s.io/yaml"
@@ -11,6 +12,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/gitops"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
+	"github.com/bulkhead-firewall/bulkhead/internal/restart"
 )
 
 // rereadEvery limits the load on the API server and the disk, because an alert can stay open for weeks.
@@ -48,25 +50,38 @@ func (w *Watcher) objectHistory(ctx context.Context) api.ObjectHistory {
 	return *w.reads.history
 }
 
-// controllersNear returns the controllers in the namespace of a pod. They are read after the pod got its labels, because an
-// earlier template does not show where those come from.
-func (l relabeler) controllersNear(ctx context.Context, x *identity.Workload) (_ []state.Controller, isRead bool) {
-	l.reads.expire(l.env.Now())
-	read := l.reads.controllers[x.Namespace]
-	if labels, isKnown := read.pods[x.ID]; isKnown && maps.Equal(labels, x.Labels) {
-		return read.list, read.isRead
+// controllersIn returns the controllers of a namespace.
+func (w *Watcher) controllersIn(ctx context.Context, s *state.State, namespace string) controllers {
+	w.reads.expire(w.env.Now())
+	if read, isKnown := w.reads.controllers[namespace]; isKnown {
+		return read
 	}
 
-	list, err := l.hooks.Controllers(ctx, x.Namespace)
+	list, err := w.hooks.Controllers(ctx, namespace)
 	if err != nil {
-		l.env.Log.Warn("controllers not read, so no command restores their labels", "namespace", x.Namespace, "err", err)
+		w.env.Log.Warn("controllers not read, so no command restores their labels", "namespace", namespace, "err", err)
 	}
-	read = controllers{list, err == nil, map[string]identity.Labels{x.ID: x.Labels}}
-	for _, pod := range l.state.View.In(x.Namespace) {
+	read := controllers{list, err == nil, map[string]identity.Labels{}}
+	for _, pod := range s.View.In(namespace) {
 		read.pods[pod.ID] = pod.Labels
 	}
-	l.reads.controllers[x.Namespace] = read
-	return read.list, read.isRead
+	w.reads.controllers[namespace] = read
+	return read
+}
+
+// controllerOf finds the controller that has created a pod, by its name. Selectors can overlap, and a changed pod may match only
+// that of another controller. It is read after the pod got its labels, because an earlier template does not show their origin.
+func (w *Watcher) controllerOf(ctx context.Context, s *state.State, x *identity.Workload) (best state.Controller, found bool) {
+	if labels, isKnown := w.reads.controllers[x.Namespace].pods[x.ID]; !isKnown || !maps.Equal(labels, x.Labels) {
+		delete(w.reads.controllers, x.Namespace)
+	}
+	for _, c := range w.controllersIn(ctx, s, x.Namespace).list {
+		isNamed := c.Kind == restart.ControllerKind(x.Labels) && strings.HasPrefix(x.Name, c.Name+"-")
+		if isNamed && len(c.Name) > len(best.Name) {
+			best, found = c, true
+		}
+	}
+	return best, found
 }
 
 // managerOf returns the tool for whose sake undo would refuse to revert the edit of a policy, or "". current is its text.

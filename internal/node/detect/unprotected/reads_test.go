@@ -1,11 +1,13 @@
 package unprotected_test
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 )
 
 func TestOpenAlertReadsOnceAMinute(t *testing.T) {
@@ -98,4 +100,29 @@ func TestNextDaemonReplacesOutdatedAdvice(t *testing.T) {
 		r.start()
 		r.expect("that protection came from Policy shop/db", "restore the missing policies from their source, or write new ones: bulkhead protect shop/db;")
 	})
+}
+
+func TestStoppedServicesShareTheirReads(t *testing.T) {
+	r := newRig(t, inKubernetes)
+	var ids []string
+	for i := range 10 {
+		name := fmt.Sprint("s", i)
+		ids = append(ids, "shop/"+name)
+		r.run("shop/" + name)
+		pod := *r.Index.View().Workload("shop/" + name)
+		pod.Labels = identity.Labels{"app": name, "pod-template-hash": "a"}
+		r.Index.Upsert(pod)
+		r.controllers = append(r.controllers, state.Controller{Kind: "deployment", Name: "shop-" + name, Rolls: true, Labels: identity.Labels{"app": name}})
+	}
+	r.object("shop/all", "podSelector: {}, policyTypes: [Ingress]")
+	r.label("shop", enforce)
+	r.expect()
+	r.object("shop/all", "")
+	r.expect("lost")
+	r.end(strings.Join(ids, " ")) // scaled to zero
+	r.expect("lost")
+	r.reads = 0
+	if r.pass(10 * time.Minute); r.reads > 20 {
+		t.Errorf("got %d reads in 10 minutes", r.reads)
+	}
 }

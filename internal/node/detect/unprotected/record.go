@@ -36,111 +36,6 @@ func (s subject) key(owner string) string { return owner + "|" + s.quarantine + 
 
 func compareSubjects(a, b subject) int { return strings.Compare(a.key(""), b.key("")) }
 
-// parts is a set of the things that protect a subject. It is stored, so new parts go last.
-type parts uint16
-
-const (
-	someRule parts = 1 << iota // a policy can deny some call
-	ingress
-	egress
-	lookups
-	closedNode
-	quarantined
-
-	// An isolated direction has these unless a rule allows all ports for every pod, or for every outside address.
-	fromPods4
-	fromWorld4
-	toPods4
-	toWorld4
-	fromPods6
-	fromWorld6
-	toPods6
-	toWorld6
-
-	isolation           = ingress | egress
-	fromPods, fromWorld = fromPods4 | fromPods6, fromWorld4 | fromWorld6
-	toPods, toWorld     = toPods4 | toPods6, toWorld4 | toWorld6
-	ofIPv4              = fromPods4 | fromWorld4 | toPods4 | toWorld4
-)
-
-// sides has the parts of each direction.
-var sides = map[policy.Direction]struct{ isolated, pods, world parts }{
-	policy.Ingress: {ingress, fromPods, fromWorld},
-	policy.Egress:  {egress, toPods, toWorld},
-}
-
-// partsBy returns what a set of policies gives to a workload in mode enforce.
-func partsBy(set *policy.Set, w *identity.Workload) (p parts) {
-	r := state.RestrictionsBy(set, w)
-	for i, has := range []bool{state.Restricts(set, w), r.Ingress, r.Egress, r.Lookups, r.Node} {
-		if has {
-			p |= 1 << i
-		}
-	}
-	for _, side := range sides {
-		if p&side.isolated != 0 {
-			p |= side.pods | side.world
-		}
-	}
-	return p &^ openedBy(set, w)
-}
-
-// openedBy returns the parts that a wide rule takes from a workload, whichever policies isolate it.
-func openedBy(set *policy.Set, w *identity.Workload) (opened parts) {
-	for d, side := range sides {
-		wide := state.WideRulesOf(set, w, d)
-		if wide.Reach == 0 {
-			continue
-		}
-		if wide.Everyone {
-			opened |= side.isolated
-		}
-		for class, part := range map[state.Reach]parts{
-			state.PodsIPv4: side.pods & ofIPv4, state.WorldIPv4: side.world & ofIPv4,
-			state.PodsIPv6: side.pods &^ ofIPv4, state.WorldIPv6: side.world &^ ofIPv4,
-		} {
-			if wide.Reach&class != 0 {
-				opened |= part
-			}
-		}
-	}
-	return opened
-}
-
-// protection is what all workloads of a subject have in common.
-type protection struct {
-	written parts // by its policies, in any mode
-	mode    policy.Mode
-}
-
-// active returns the parts that block calls.
-func (p protection) active() parts {
-	if p.mode != policy.Enforce {
-		return 0
-	}
-	return p.written
-}
-
-func protectionOf(s *state.State, sub subject, workloads ...*identity.Workload) protection {
-	if sub.quarantine != "" {
-		if s.Ordered.Sets()[sub.target()] == nil {
-			return protection{mode: policy.Enforce}
-		}
-		return protection{quarantined, policy.Enforce}
-	}
-
-	p := protection{^quarantined, policy.Enforce}
-	for _, w := range workloads {
-		p.written &= partsBy(s.Policies.Set, w)
-		p.mode = min(p.mode, modeOf(s, w))
-	}
-	return p
-}
-
-func modeOf(s *state.State, w *identity.Workload) policy.Mode {
-	return s.Modes.ModeOf(identity.Peer{Kind: identity.Pod, Workload: w})
-}
-
 // record is the last known protection of a subject. That of an unprotected service only shows that it is not new.
 type record struct {
 	// Version counts the writes. It is 0 at first sight, so a node that lacks the ledger yet replaces nothing.
@@ -169,17 +64,18 @@ type record struct {
 	Alert episode `json:"alert,omitzero"` // that is open
 }
 
-// protectionIn returns what some workloads have in common, as far as it is expected of each. A part that one of them never had
-// counts as present.
+// protectionIn returns what some workloads have in common, as far as it is expected of each. A part counts as present in one that
+// has never had it, or that has no use for it.
 func (r record) protectionIn(s *state.State, sub subject, workloads ...*identity.Workload) protection {
-	if len(r.Groups) == 0 {
-		return protectionOf(s, sub, workloads...)
+	if sub.quarantine != "" {
+		return protectionOf(s, sub)
 	}
 	common := protection{^quarantined, policy.Enforce}
 	for _, x := range workloads {
-		if expected := r.expectedOf(x); expected != 0 {
+		if expected := r.expectedOf(x); expected != 0 || len(r.Groups) == 0 {
 			p := protectionOf(s, sub, x)
-			common.written, common.mode = common.written&(p.written|r.Parts&^expected), min(common.mode, p.mode)
+			common.written &= p.written | r.Parts&^expected | unreachable(x, p.written)
+			common.mode = min(common.mode, p.mode)
 		}
 	}
 	return common
@@ -241,7 +137,7 @@ func providers(set *policy.Set, workloads []*identity.Workload) (names []string)
 	for _, w := range workloads {
 		all := set.Applying(w)
 		essential := slices.DeleteFunc(slices.Clone(all), func(p *policy.Policy) bool {
-			return !p.Isolates(policy.Ingress) && !p.Isolates(policy.Egress) && p.Spec.Lookups == nil && p.WorkloadMode() != policy.Enforce
+			return !p.Isolates(policy.Ingress) && !p.Isolates(policy.Egress) && p.Spec.Lookups == nil && !carriesMode(p)
 		})
 		if len(essential) > 0 {
 			all = essential

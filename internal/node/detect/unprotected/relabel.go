@@ -14,7 +14,6 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/naming"
-	"github.com/bulkhead-firewall/bulkhead/internal/restart"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/advice"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 	"github.com/bulkhead-firewall/bulkhead/policy"
@@ -72,6 +71,10 @@ func (l relabeler) advise(ctx context.Context, f finding) (list []advice.Advice,
 			continue
 		}
 		if r.expectedOf(x)&^after.written != 0 || l.needsNewLabels(r, x, restored.Labels) {
+			return nil, false
+		}
+		isOfGroup := func(g group) bool { return g.matches(&restored, r.Selected) }
+		if len(r.Groups) > 0 && !slices.ContainsFunc(r.Groups, isOfGroup) { // it would be isolated without the permissions of its group
 			return nil, false
 		}
 		line := l.command(ctx, r, x, patch)
@@ -178,7 +181,7 @@ func selects(s *metav1.LabelSelector, set identity.Labels) bool {
 func (l relabeler) command(ctx context.Context, r record, x *identity.Workload, patch labelPatch) string {
 	kubectl := "kubectl -n " + quote.Shell(x.Namespace)
 	if x.Ownership == identity.ByOwner || naming.HasControllerLabels(x.Labels) {
-		c, found := l.controllerOf(ctx, x)
+		c, found := l.controllerOf(ctx, l.state, x)
 		template := patch.applyTo(c.Labels)
 		switch {
 		case !found:
@@ -208,21 +211,4 @@ func (l relabeler) command(ctx context.Context, r record, x *identity.Workload, 
 		words = append(words, quote.Shell(word))
 	}
 	return strings.Join(words, " ")
-}
-
-// controllerOf finds the controller that has created a pod.
-func (l relabeler) controllerOf(ctx context.Context, x *identity.Workload) (_ state.Controller, found bool) {
-	list, _ := l.controllersNear(ctx, x)
-	return controllerAmong(list, x)
-}
-
-// controllerAmong finds it by its name. Selectors can overlap, and a changed pod may match only that of another controller.
-func controllerAmong(list []state.Controller, x *identity.Workload) (best state.Controller, found bool) {
-	for _, c := range list {
-		isNamed := c.Kind == restart.ControllerKind(x.Labels) && strings.HasPrefix(x.Name, c.Name+"-")
-		if isNamed && len(c.Name) > len(best.Name) {
-			best, found = c, true
-		}
-	}
-	return best, found
 }

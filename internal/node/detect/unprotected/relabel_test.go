@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"net/netip"
 	"slices"
 	"strings"
 	"testing"
@@ -403,4 +404,52 @@ func TestManyLabelsDoNotCostTheRecord(t *testing.T) {
 	r.start()
 	r.rollOut(identity.Labels{"app": "redis"})
 	r.expect("shop/db lost the isolation of ingress and the isolation of egress")
+}
+
+func TestRenamedDeploymentIsReadAgain(t *testing.T) {
+	r := newDeployment(t)
+	pod := *r.db()
+	r.controllers[0].Name, pod.Name = "main-db", "main-db-1"
+	pod.Labels = patched(pod.Labels, identity.Labels{"pod-template-hash": "other"})
+	r.Index.Upsert(pod)
+	r.expect()
+
+	r.rollOut(identity.Labels{"app": "redis"})
+	r.expect("patch deployment main-db")
+}
+
+// One commit removes the label that isolates, and one that gives permissions and differs between the Deployments.
+func TestIsolationIsNotRestoredWithoutPermissions(t *testing.T) {
+	r := newDeployment(t)
+	other := *r.db()
+	other.ID, other.Name, other.Addrs = "shop/canary", "shop-canary-1", []netip.Addr{netip.MustParseAddr("10.9.9.9")}
+	other.Labels = patched(other.Labels, identity.Labels{"tier": "canary", "name": "canary"})
+	r.controllers = append(r.controllers, state.Controller{
+		Kind: "deployment", Name: "shop-canary", Rolls: true, Selector: metav1.LabelSelector{MatchLabels: map[string]string{"name": "canary"}},
+		Labels: patched(other.Labels, identity.Labels{"pod-template-hash": ""}),
+	})
+	r.Index.Upsert(other)
+	r.object("shop/data", "podSelector: {matchLabels: {tier: data}}, isolate: false, ingress: [{from: [{podSelector: {matchLabels: {app: api}}}]}]")
+	r.expect()
+
+	r.rollOut(identity.Labels{"app": "", "tier": ""})
+	if a := r.expect("bulkhead protect shop/db;"); strings.Contains(a.Advice, "kubectl") {
+		t.Errorf("got %q, want no labels", a.Advice)
+	}
+}
+
+func TestAlertEndsWithADeploymentThatHasManyLabels(t *testing.T) {
+	r := newDeployment(t)
+	many := identity.Labels{}
+	for i := range 25 {
+		many[fmt.Sprint("example.com/label-", i)] = strings.Repeat("x", 30)
+	}
+	r.rollOut(many)
+	r.expect()
+	r.object("shop/db", "")
+	r.expect("lost")
+	r.end("shop/db")
+	r.controllers = nil
+	r.pass(time.Minute)
+	r.expect()
 }

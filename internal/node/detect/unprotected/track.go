@@ -146,38 +146,54 @@ func (w *Watcher) follow(c change) {
 		if r.Parts == 0 || c.namespaces != nil && !slices.Contains(c.namespaces, sub.Namespace) {
 			continue
 		}
-		workloads := r.withStandIns(running.workloadsOf(c.after, sub))
-		after := r.protectionIn(c.after, sub, workloads...)
-		if r.Parts&^after.active() == 0 {
-			continue
-		}
+		w.followFor(c, sub, running)
+	}
+}
+
+// followFor is the part of follow for one subject.
+func (w *Watcher) followFor(c change, sub subject, running members) {
+	r, present := w.records[sub], running.workloadsOf(c.after, sub)
+	workloads := r.withStandIns(present)
+	if r.lostBy(c.after, sub, workloads...) == 0 {
+		return
+	}
+
+	lowered := r
+	var taken parts // from the pods that are present
+	var isLowered, endsActive bool
+	for _, pods := range r.divide(workloads) {
+		before, after := r.protectionIn(c.before, sub, pods...), r.protectionIn(c.after, sub, pods...)
+		endsActive = endsActive || before.active()&^after.active() != 0
 
 		// A policy that is removed after its mode is a cause too, because restoring only the mode would not help.
-		before := r.protectionIn(c.before, sub, workloads...)
-		taken := before.written &^ after.written
+		lost := before.written &^ after.written
 		if after.mode < before.mode {
-			taken = r.Parts
+			lost = r.Parts
 			if c.declared {
-				taken &^= r.Missing
+				lost &^= r.Missing
 			}
 		}
-		if c.declared && r.Parts&taken != 0 {
-			w.accept(sub, r.Parts&^taken)
-		} else if l := w.lapseOf(sub); r.Parts&taken != 0 {
-			c.taken, c.from, w.lastCause = taken, workloads, c.at
-			l.add(c.cause)
-			if l.since.IsZero() && len(running[sub]) > 0 {
-				l.since = c.at
-			}
+		if lost &= r.Parts; c.declared && lost != 0 {
+			lowered, isLowered = lowered.without(pods[0], lost), true
+		} else if slices.Contains(present, pods[0]) {
+			taken |= lost
 		}
+	}
 
-		lost := w.records[sub].Parts &^ after.active()
-		if lost == 0 || sub.quarantine != "" || !w.edits.hasAllEdits(sub.Namespace) {
-			continue
+	if isLowered {
+		w.accept(sub, lowered)
+	} else if taken != 0 {
+		l := w.lapseOf(sub)
+		c.taken, c.from, w.lastCause = taken, present, c.at
+		l.add(c.cause)
+		if l.since.IsZero() && len(running[sub]) > 0 {
+			l.since = c.at
 		}
-		if len(w.lapseOf(sub).enforced) == 0 || before.active()&^after.active() != 0 {
-			w.noteEnforced(sub, workloads, c.before.Policies.Set, c.at)
-		}
+	}
+
+	lacks := w.records[sub].lostBy(c.after, sub, present...) != 0
+	if lacks && sub.quarantine == "" && w.edits.hasAllEdits(sub.Namespace) && (len(w.lapseOf(sub).enforced) == 0 || endsActive) {
+		w.noteEnforced(sub, present, c.before.Policies.Set, c.at)
 	}
 }
 
@@ -188,13 +204,12 @@ func withoutSwitch(s *state.State) *state.State {
 	return s.With(s.Policies, s.Modes.Lifted())
 }
 
-// accept lowers a record, and removes the policies that a command has deleted from it.
-func (w *Watcher) accept(sub subject, remaining parts, deleted ...string) {
-	r := w.records[sub]
+// accept stores a record that was lowered, and removes the policies that a command has deleted from it.
+func (w *Watcher) accept(sub subject, r record, deleted ...string) {
 	if len(r.Policies) < maxPolicies { // a full list also stands for the policies that it omits
 		r.Policies = slices.DeleteFunc(slices.Clone(r.Policies), func(name string) bool { return slices.Contains(deleted, name) })
 	}
-	r.Parts, r.Missing, r.Since = remaining, r.Missing&remaining, w.env.Now()
+	r.Missing, r.Since = r.Missing&r.Parts, w.env.Now()
 	w.put(sub, r)
 }
 
@@ -233,7 +248,7 @@ func (w *Watcher) observe(s *state.State, running members, now time.Time) {
 		if sub := (subject{identity.Service{Namespace: o.Namespace, Name: o.Name}, o.Kind}); o.InNamespace { // only commands end the others
 			r := w.records[sub]
 			r.Parts, r.Until = quarantined, o.Until
-			w.raise(sub, r, now)
+			w.raise(sub, r, now, now)
 		}
 	}
 }
@@ -259,18 +274,14 @@ func (w *Watcher) update(s *state.State, sub subject, workloads []*identity.Work
 	old := w.records[sub]
 	r := w.describe(s, workloads, old.regrouped(s, sub, workloads, now))
 	r.Stray = r.Stray && protectionOf(s, sub, workloads...).active()&isolation == 0
-	if len(r.Groups) == 0 || r.lostBy(s, sub, r.withStandIns(workloads)...) == 0 {
-		w.raise(sub, r, now)
-		return
-	}
 
-	// An absent pod would lack something. When it returns, the record must still show whether a command has declared that.
-	r.Policies, r.ModeFrom = ordered.Union(old.Policies, r.Policies), old.ModeFrom
-	r.Policies = r.Policies[:min(len(r.Policies), maxPolicies)]
-	r.Missing, r.Untried = old.Missing, old.Untried
-	if !r.grouping.equal(old.grouping) || !slices.Equal(r.Policies, old.Policies) {
-		w.put(sub, r)
+	// If an absent pod would lack something, the record must still show on its return whether a command has declared that.
+	since := now
+	if len(r.Groups) > 0 && r.lostBy(s, sub, r.withStandIns(workloads)...) != 0 {
+		policies := ordered.Union(old.Policies, r.Policies)
+		r.Policies, r.ModeFrom, since = policies[:min(len(policies), maxPolicies)], old.ModeFrom, old.Since
 	}
+	w.raise(sub, r, since, now)
 }
 
 // describe adds to a record where its parts come from.
@@ -281,6 +292,9 @@ func (w *Watcher) describe(s *state.State, workloads []*identity.Workload, r rec
 	if r.Parts != 0 {
 		r.Policies = providers(s.Policies.Set, r.withStandIns(workloads))
 		r.ModeFrom = s.Modes.Origin(workloads[0].Service).Source
+		if len(r.Groups) > 0 && s.Modes.Resolve(workloads[0].Service).Mode != policy.Enforce { // only some of its pods are enforced
+			r.ModeFrom = api.ModeFromPolicy
+		}
 		if w.env.Config.Kubernetes != nil {
 			r.labeling = known.relabeled(workloads, r.Roles)
 		}
@@ -288,8 +302,9 @@ func (w *Watcher) describe(s *state.State, workloads []*identity.Workload, r rec
 	return r
 }
 
-// raise stores a record if it differs from the known one, or if that needs renewal.
-func (w *Watcher) raise(sub subject, r record, now time.Time) {
+// raise stores a record if it differs from the known one, or if that needs renewal. If its protection differs, commands
+// before since no longer declare a loss.
+func (w *Watcher) raise(sub subject, r record, since, now time.Time) {
 	old, known := w.records[sub]
 	// The commands behind a lapse that has ended must not count as declaring a later one.
 	recovers := !r.Stray && w.lapses[sub] != nil
@@ -299,9 +314,12 @@ func (w *Watcher) raise(sub subject, r record, now time.Time) {
 	isSame := r.Parts == old.Parts && r.ModeFrom == old.ModeFrom && r.Stray == old.Stray && r.Until.Equal(old.Until) &&
 		r.Missing == old.Missing && r.Untried == old.Untried && slices.Equal(r.Policies, old.Policies)
 	hasSameWorkloads := r.labeling.equal(old.labeling) && r.grouping.equal(old.grouping)
-	if !known || !isSame || recovers {
+	switch {
+	case !known || recovers:
 		r.Since = now
-	} else if now.Before(old.Written.Add(renewEvery)) && hasSameWorkloads {
+	case !isSame:
+		r.Since = since
+	case now.Before(old.Written.Add(renewEvery)) && hasSameWorkloads:
 		return
 	}
 	w.put(sub, r)

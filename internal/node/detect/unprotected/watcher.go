@@ -5,7 +5,7 @@
 // and the ledger passes its records to the next one. Hosts may have different files, so each watches its own workloads.
 // Rules that differ from that state have their own alerts.
 //
-//   - record.go has the last known protection, and track.go follows the changes of the state;
+//   - parts.go defines protection, record.go has the last known one, and track.go follows the changes of the state;
 //   - groups.go decides what is expected of each pod of a service whose pods differ;
 //   - journal.go recognizes the commands of the kubectl plugin, which reach a daemon like the writes of any other tool;
 //   - findings.go decides which differences are reported, episodes.go groups them into alerts, and text.go words those;

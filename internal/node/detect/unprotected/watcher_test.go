@@ -799,3 +799,35 @@ func TestAdviceSaysThatItIsPartial(t *testing.T) {
 	annotate(orders[:20])
 	r.expect("restore it: bulkhead quarantine shop/s20 &&", "shop/s24; to accept")
 }
+
+// The stand-in of a stopped service has no addresses, so it has to be compared in both families.
+func TestStoppedServiceWithWideRule(t *testing.T) {
+	for _, peers := range []string{"{network: world}", "{namespaceSelector: {}}", "{ipBlock: {cidr: 0.0.0.0/0}}, {ipBlock: {cidr: '::/0'}}"} {
+		t.Run(peers, func(t *testing.T) {
+			r := newRig(t, inKubernetes)
+			r.run("shop/job")
+			r.object("shop/job", "podSelector: {}, policyTypes: [Ingress, Egress], egress: [{to: ["+peers+"]}]")
+			r.label("shop", enforce)
+			r.expect()
+			r.label("shop", map[string]string{"": "alert"})
+			r.expect("bulkhead mode shop/job enforce")
+			r.end("shop/job")
+			r.expect("shop/job lost mode enforce (now alert);")
+			r.label("shop", enforce)
+			r.pass(time.Hour)
+			r.expect()
+		})
+	}
+}
+
+func TestPodGainsIPv6(t *testing.T) {
+	r := newRig(t, inKubernetes)
+	r.run("shop/db")
+	r.object("shop/db", "podSelector: {}, policyTypes: [Ingress, Egress], egress: [{to: [{network: world}]}]")
+	r.label("shop", enforce)
+	r.expect()
+	pod := *r.db()
+	pod.Addrs = append(slices.Clone(pod.Addrs), netip.MustParseAddr("fd00::1"))
+	r.Index.Upsert(pod)
+	r.expect()
+}
