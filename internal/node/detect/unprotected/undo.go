@@ -165,13 +165,27 @@ func (w *Watcher) managedCauses(ctx context.Context, l loss) (list []string, nam
 	ctx, cancel := context.WithTimeout(ctx, journalWait)
 	defer cancel()
 
-	// A cause has all edits that arrived together, also those of other teams. Many findings share it.
-	affected := map[api.PolicyEdit][]*identity.Workload{}
+	// A cause has all edits that arrived together, also those of other teams. Many findings share it, and so its first element.
+	shared := map[*api.PolicyEdit][]api.PolicyEdit{}
+	sharing := map[*api.PolicyEdit]map[string][]*identity.Workload{} // by namespace, and all of them under ""
 	for _, f := range slices.DeleteFunc(slices.Clone(l.findings), func(f finding) bool { return !l.needsUndo(f) }) {
 		for _, c := range f.causes {
-			for _, e := range c.policies {
-				affected[e] = append(affected[e], f.workloads...)
+			if len(c.policies) == 0 {
+				continue
 			}
+			first := &c.policies[0]
+			if sharing[first] == nil {
+				shared[first], sharing[first] = c.policies, map[string][]*identity.Workload{}
+			}
+			for _, namespace := range []string{f.Namespace, ""} {
+				sharing[first][namespace] = append(sharing[first][namespace], f.workloads...)
+			}
+		}
+	}
+	affected := map[api.PolicyEdit][]*identity.Workload{}
+	for first, list := range shared {
+		for _, e := range list {
+			affected[e] = append(affected[e], sharing[first][e.Namespace]...)
 		}
 	}
 
@@ -200,19 +214,25 @@ func (f finding) isCausedBy(e edits) bool {
 // split returns the edits of a change that are a part of the loss, their namespaces, and those of the other edits.
 func (l loss) split(c edits, later rewind) (part edits, namespaces []string, others map[string]bool) {
 	own, others := map[string]bool{}, map[string]bool{}
+	within := map[string][]finding{"": l.findings} // the findings to which the policies of a namespace can apply
+	for _, f := range l.findings {
+		within[f.Namespace] = append(within[f.Namespace], f)
+	}
+
 	for _, e := range c.policies {
 		before := setOf(api.PolicyText{PolicyName: e.PolicyName}, e.Before)
 		applies := func(x *identity.Workload) bool { return len(before.Applying(x)) > 0 }
-		hasFinding := slices.ContainsFunc(l.findings, func(f finding) bool { return f.Namespace == e.Namespace })
+		hasFinding := e.Namespace != "" && len(within[e.Namespace]) > 0
 		restricts := func(x *identity.Workload) bool {
 			return (state.Runs(x) || !hasFinding) && applies(x) && l.state.Enforces(x)
 		}
 		current := l.state.Policies.Set.Find(policy.Key(e.PolicyName))
-		isPart := slices.ContainsFunc(l.findings, func(f finding) bool {
+		afterLater := later.policy(e.PolicyName)
+		isPart := slices.ContainsFunc(within[e.Namespace], func(f finding) bool {
 			concerns := slices.ContainsFunc(f.workloads, applies) || f.isOpenedBy(current)
 
 			// A second wide rule takes nothing more, so it is no cause.
-			opens := f.isOpenedBy(later.policy(e.PolicyName)) && !f.isOpenedBy(before.Find(policy.Key(e.PolicyName)))
+			opens := f.isOpenedBy(afterLater) && !f.isOpenedBy(before.Find(policy.Key(e.PolicyName)))
 			return opens || concerns && (e.Removed || f.isCausedBy(edits{policies: []api.PolicyEdit{e}}))
 		})
 
