@@ -35,9 +35,10 @@ type finding struct {
 	subject
 	kind      string
 	scope     string
-	workloads []*identity.Workload
+	workloads []*identity.Workload // with stand-ins for its absent groups
 
-	lost   parts // for kindLost, with the following three fields
+	lost   parts                        // by those that are present; for kindLost, with the following four fields
+	lostBy map[*identity.Workload]parts // has each workload that lacks something
 	now    protection
 	causes []cause
 	began  time.Time
@@ -51,7 +52,29 @@ func (f finding) isOpenedBy(p *policy.Policy) bool {
 		return false
 	}
 	set, err := policy.NewSet(*p)
-	return err == nil && slices.ContainsFunc(f.workloads, func(w *identity.Workload) bool { return openedBy(set, w)&f.lost != 0 })
+	return err == nil && slices.ContainsFunc(f.lacking(), func(x *identity.Workload) bool { return openedBy(set, x)&f.lostBy[x] != 0 })
+}
+
+func (f finding) lacking() []*identity.Workload { return slices.Collect(maps.Keys(f.lostBy)) }
+
+// compare returns the finding of a subject without its kind and its causes.
+func (w *Watcher) compare(s *state.State, sub subject, running members) finding {
+	r, present := w.records[sub], running.workloadsOf(s, sub)
+	f := finding{subject: sub, workloads: r.withStandIns(present)}
+	if r.Parts == 0 || present == nil {
+		return f
+	}
+
+	f.now = r.protectionIn(s, sub, present...)
+	if f.lost = r.Parts &^ f.now.active(); f.lost != 0 {
+		f.lostBy = map[*identity.Workload]parts{}
+		for _, x := range f.workloads {
+			if lost := r.lostBy(s, sub, x) & r.expectedOf(x); lost != 0 {
+				f.lostBy[x] = lost
+			}
+		}
+	}
+	return f
 }
 
 // findings returns the differences that have lasted, sorted. waiting reports whether there are others.
@@ -75,16 +98,11 @@ func (w *Watcher) findings(ctx context.Context, s *state.State, running members)
 			continue
 		}
 
-		f := finding{subject: sub, workloads: running.workloadsOf(s, sub)}
-		if r.Parts != 0 && f.workloads != nil {
-			f.now = r.protectionIn(s, sub, f.workloads...)
-			f.lost = r.Parts &^ f.now.active()
-		}
-		isDue := true
+		f, isDue := w.compare(s, sub, running), true
 		switch {
 		case f.lost != 0:
 			f.kind = kindLost
-			isDue = w.examineLoss(ctx, s, read, &f, current)
+			isDue = w.examineLoss(ctx, s, running, read, &f, current)
 		case renames[sub.Service] != nil && sub.quarantine == "" && !r.Accepted:
 			f.kind, f.rename = kindRenamed, renames[sub.Service]
 		case r.Stray && !isDecided(s, sub.Service):
@@ -117,7 +135,7 @@ func (w *Watcher) isExamined(ctx context.Context, s *state.State, sub subject, r
 
 // examineLoss removes the parts that commands have declared from a finding and from its record, and adds the causes of the rest.
 // It reports false while the loss is too recent for that.
-func (w *Watcher) examineLoss(ctx context.Context, s *state.State, read journals, f *finding, current *comparison) (isDue bool) {
+func (w *Watcher) examineLoss(ctx context.Context, s *state.State, running members, read journals, f *finding, current *comparison) bool {
 	w.readCommands(ctx, read, f.subject, current)
 	w.noteUntried(*f, current)
 	if !w.hasLasted(*f) {
@@ -128,7 +146,7 @@ func (w *Watcher) examineLoss(ctx context.Context, s *state.State, read journals
 	r := w.records[f.subject]
 	lowered := r
 	var deleted []string
-	for _, pods := range r.divide(r.withStandIns(f.workloads)) {
+	for _, pods := range r.divide(f.workloads) {
 		if lost := r.lostBy(s, f.subject, pods...); lost != 0 {
 			declared, policies := w.declared(ctx, read, finding{subject: f.subject, workloads: pods}, current.set)
 			if declared&lost != 0 {
@@ -138,7 +156,8 @@ func (w *Watcher) examineLoss(ctx context.Context, s *state.State, read journals
 	}
 	if lowered.Parts != r.Parts || !lowered.grouping.equal(r.grouping) {
 		w.accept(f.subject, lowered, deleted...)
-		f.now, f.lost = lowered.protectionIn(s, f.subject, f.workloads...), lowered.lostBy(s, f.subject, f.workloads...)
+		*f = w.compare(s, f.subject, running)
+		f.kind = kindLost
 	}
 
 	// The time before the remaining causes does not count, because their command may not be recorded yet.

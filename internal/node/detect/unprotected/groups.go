@@ -23,6 +23,8 @@ import (
 const (
 	// replaceTime is how long the replacement of a workload may take.
 	replaceTime = 5 * time.Minute
+	// repairTime replaces it for a role. After a failover, the former primary may stay away until its node is repaired.
+	repairTime = 24 * time.Hour
 	// maxGroupBytes limits the labels of all groups in a record.
 	maxGroupBytes = 64 << 10
 
@@ -43,6 +45,16 @@ type group struct {
 	Labels     identity.Labels `json:"labels,omitempty"` // of that pod, with the derived ones
 	Parts      parts           `json:"parts,omitempty"`
 	Ended      time.Time       `json:"ended,omitzero"` // zero while one of the pods runs
+
+	// Lapsed is set if an edit has taken a part while the group had no pod. The record has moved on since.
+	Lapsed provenance `json:"lapsed,omitzero"`
+}
+
+// provenance has the fields of a record that show whether a command has declared a loss.
+type provenance struct {
+	Since    time.Time `json:"since"`
+	Policies []string  `json:"policies,omitempty"`
+	ModeFrom string    `json:"modeFrom,omitempty"`
 }
 
 func newGroup(x *identity.Workload, has parts) group {
@@ -82,15 +94,16 @@ func (g group) standIn(x *identity.Workload) *identity.Workload {
 
 func (g group) isAbsent() bool { return !g.Ended.IsZero() }
 
-// isAwaited reports whether the group has no pod, and one may still return.
-func (g group) isAwaited(now time.Time) bool {
-	return g.isAbsent() && now.Before(g.Ended.Add(replaceTime))
+// endedWithin reports whether the group has no pod, and had one recently.
+func (g group) endedWithin(d time.Duration, now time.Time) bool {
+	return g.isAbsent() && now.Before(g.Ended.Add(d))
 }
 
 func (g grouping) equal(other grouping) bool {
 	return slices.Equal(g.Selected, other.Selected) && slices.Equal(g.Roles, other.Roles) &&
 		slices.EqualFunc(g.Groups, other.Groups, func(a, b group) bool {
-			return a.Controller == b.Controller && a.Parts == b.Parts && a.Ended.Equal(b.Ended) && maps.Equal(a.Labels, b.Labels)
+			return a.Controller == b.Controller && a.Parts == b.Parts && a.Ended.Equal(b.Ended) && maps.Equal(a.Labels, b.Labels) &&
+				a.Lapsed.Since.Equal(b.Lapsed.Since)
 		})
 }
 
@@ -98,7 +111,7 @@ func (g grouping) isTooLarge() bool {
 	const overhead = 200 // of the other fields
 	size := 0
 	for _, x := range g.Groups {
-		size += len(labels.Set(x.Labels).String()) + overhead
+		size += len(labels.Set(x.Labels).String()) + keyBytes(x.Lapsed.Policies) + overhead
 	}
 	return size > maxGroupBytes
 }
@@ -135,33 +148,45 @@ func (g grouping) withStandIns(workloads []*identity.Workload) []*identity.Workl
 	return all
 }
 
-// expectedOf returns the parts that a pod must have: those of the groups with its labels, or else those of the weakest group
-// that runs, or that it may replace.
-func (r record) expectedOf(x *identity.Workload) parts {
-	if len(r.Groups) == 0 {
-		return r.Parts
+// groupsOf returns the groups that have the selected labels of a pod. Roles move between controllers too, so it may replace the
+// pod of another one, unless a rollout has changed its labels.
+func (g grouping) groupsOf(x *identity.Workload) []group {
+	if len(g.Groups) == 0 {
+		return nil
 	}
-
-	// Roles move between controllers too, so a pod may replace that of another one, unless a rollout has changed its labels.
 	controller := controllerName(x)
-	isOwn := func(g group) bool { return g.Controller == controller }
-	hasTemplate := func(g group) bool { return isOwn(g) && templateOf(g.Labels) == templateOf(x.Labels) }
-	isOfNewTemplate := slices.ContainsFunc(r.Groups, isOwn) && !slices.ContainsFunc(r.Groups, hasTemplate)
+	isOwn := func(other group) bool { return other.Controller == controller }
+	isUnchanged := func(other group) bool { return isOwn(other) && templateOf(other.Labels) == templateOf(x.Labels) }
+	isOfNewTemplate := slices.ContainsFunc(g.Groups, isOwn) && !slices.ContainsFunc(g.Groups, isUnchanged)
 
-	matching, weakest, isKnown := r.Parts, r.Parts, false
-	for _, g := range r.Groups {
-		isNear := !g.isAbsent() || isOwn(g)
-		if isNear {
-			weakest &= g.Parts
-		}
-		if (isNear || !isOfNewTemplate) && g.matches(x, r.Selected) {
-			matching, isKnown = matching&g.Parts, true
+	return slices.DeleteFunc(slices.Clone(g.Groups), func(other group) bool {
+		return !other.matches(x, g.Selected) || isOfNewTemplate && other.isAbsent() && !isOwn(other)
+	})
+}
+
+// expectedOf returns the parts that a pod must have: those of its groups, or else those of the weakest group that runs, or
+// that has its controller.
+func (r record) expectedOf(x *identity.Workload) parts {
+	groups := r.groupsOf(x)
+	if len(groups) == 0 {
+		groups = slices.DeleteFunc(slices.Clone(r.Groups), func(g group) bool { return g.isAbsent() && g.Controller != controllerName(x) })
+	}
+	expected := r.Parts
+	for _, g := range groups {
+		expected &= g.Parts
+	}
+	return expected
+}
+
+// asOf returns the record of the time when a pod last had its parts. isEarlier reports whether it lost them in its absence.
+func (r record) asOf(x *identity.Workload) (_ record, isEarlier bool) {
+	for _, g := range r.groupsOf(x) {
+		if !g.Lapsed.Since.IsZero() {
+			r.Since, r.Policies, r.ModeFrom = g.Lapsed.Since, g.Lapsed.Policies, g.Lapsed.ModeFrom
+			return r, true
 		}
 	}
-	if isKnown {
-		return matching
-	}
-	return weakest
+	return r, false
 }
 
 // regrouped returns the record for the running pods of a service that lacks nothing, with their groups and parts.
@@ -176,14 +201,25 @@ func (r record) regrouped(s *state.State, sub subject, workloads []*identity.Wor
 		return protectionOf(s, sub, x).active()
 	}
 
+	wait := replaceTime
+	if len(r.Roles) > 0 {
+		wait = repairTime
+	}
+
 	// An absent group gains what edits give to its labels. What they take is a loss once a pod returns.
 	var absent []group
 	for _, g := range r.Groups {
 		g.Ended = cmp.Or(g.Ended, now.UTC())
-		if g.isAwaited(now) && !slices.ContainsFunc(workloads, func(x *identity.Workload) bool { return g.contains(x, r.Selected) }) {
-			g.Parts |= partsOf(g.standIn(workloads[0]), 0)
-			absent = append(absent, g)
+		if !g.endedWithin(wait, now) || slices.ContainsFunc(workloads, func(x *identity.Workload) bool { return g.contains(x, r.Selected) }) {
+			continue
 		}
+		pod := g.standIn(workloads[0])
+		if r.lostBy(s, sub, pod) == 0 {
+			g.Parts, g.Lapsed = partsOf(pod, g.Parts), provenance{}
+		} else if g.Lapsed.Since.IsZero() {
+			g.Lapsed = provenance{r.Since, r.Policies, r.ModeFrom}
+		}
+		absent = append(absent, g)
 	}
 
 	next := r
@@ -204,8 +240,8 @@ func (r record) regrouped(s *state.State, sub subject, workloads []*identity.Wor
 			all.Groups[i].Parts &= has
 		}
 	}
-	all.Roles = all.roleKeys(r.Roles)
 	all.Groups = append(all.Groups, absent...)
+	all.Roles = all.roleKeys(r.Roles)
 	if all.isTooLarge() { // each pod is then compared with the weakest
 		return next
 	}
@@ -307,10 +343,10 @@ func (w *Watcher) forgetRolledOut(ctx context.Context, s *state.State, running m
 	}
 }
 
-// awaitsExpiry reports whether a record has a group that a later check may have to remove.
+// awaitsExpiry reports whether a record has a group that one of the next checks may have to remove.
 func (w *Watcher) awaitsExpiry() bool {
 	for _, r := range w.records {
-		if slices.ContainsFunc(r.Groups, func(g group) bool { return g.isAwaited(w.checked) }) {
+		if slices.ContainsFunc(r.Groups, func(g group) bool { return g.endedWithin(replaceTime, w.checked) }) {
 			return true
 		}
 	}

@@ -122,6 +122,7 @@ func (d *database) harmlessStep() {
 		{"command", d.deleteByCommand},
 		{"pause", func() { d.pass(6 * time.Minute) }},
 		{"replacement", func() { d.replacePod(anyPod, func() {}) }},
+		{"long absence", func() { d.replacePod(anyPod, func() { d.pass(10 * time.Minute) }) }},
 		{"restart during an absence", func() { d.replacePod(anyPod, d.restartDaemon) }},
 		{"command during an absence", func() { d.replacePod(anyPod, d.deleteByCommand) }},
 		{"new policy during an absence", func() { d.replacePod(anyPod, d.addPolicy) }},

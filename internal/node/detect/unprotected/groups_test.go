@@ -473,6 +473,7 @@ func TestRoleMovesBetweenControllers(t *testing.T) {
 
 	r.end("first")
 	start("second", "primary")
+	r.pass(time.Hour) // until the node of the first is repaired
 	start("first", "replica")
 	r.object("shop/out", "")
 	r.expect("shop/web lost the isolation of egress")
@@ -608,6 +609,50 @@ func TestTracksHaveTheirOwnLosses(t *testing.T) {
 			r.pass(5 * time.Second)
 			r.end("green")
 		}},
+		"a command for one declares no later loss of the other": {want: []string{lost}, happen: func(r *rig) {
+			retireBlue(r, r.object)
+			r.command("shop/renamed", spec("green"))
+			r.command("shop/green", "")
+			r.expect()
+			r.object("shop/renamed", "")
+		}},
+		"one returns after a command has opened it": {happen: func(r *rig) {
+			retireBlue(r, r.command)
+			renameGreen(r, "shop/green", "shop/second")
+			r.runWeb("blue", "blue", identity.ByOwner)
+		}},
+		"one returns after a tool has opened it": {want: []string{lost, "came from Policy shop/blue", "bulkhead protect shop/web;"}, happen: func(r *rig) {
+			retireBlue(r, r.object)
+			r.runWeb("blue", "blue", identity.ByOwner)
+		}},
+		"the mode is lost while one restarts": {want: []string{"restore it: bulkhead mode shop/web enforce;"}, happen: func(r *rig) {
+			r.end("blue")
+			r.pass(10 * time.Second)
+			r.label("shop", map[string]string{"": "alert"})
+			r.pass(5 * time.Second)
+			r.runWeb("blue", "blue", identity.ByOwner)
+		}},
+		"it is narrowed with that loss": {want: []string{"try them first: bulkhead protect shop/web;"}, happen: func(r *rig) {
+			r.end("blue")
+			r.pass(10 * time.Second)
+			r.label("shop", map[string]string{"": "alert"})
+			r.object("shop/blue", strings.Replace(spec("blue"), "[Ingress]", "[Ingress, Egress]", 1))
+			r.pass(20 * time.Second)
+			r.runWeb("blue", "blue", identity.ByOwner)
+		}},
+		"the other has always had a wide rule": {
+			want: []string{"shop/green; no command of Bulkhead declared this; restore the missing policies"},
+			happen: func(r *rig) {
+				r.command("shop/green", spec("green")+", ingress: [{from: [{network: world}]}]")
+				r.expect()
+				r.stop()
+				r.object("shop/blue", "")
+				r.start()
+			},
+		},
+		"the undo would also take a permission from the other": {want: []string{lost, "bulkhead protect shop/web;"}, happen: func(r *rig) {
+			r.objects(map[string]string{"shop/blue": "", "shop/green": spec("green") + ", ingress: [{ports: [{port: 80}]}]"})
+		}},
 		"the undo of the first loss would not end the second": {want: []string{lost, "bulkhead protect shop/web;"}, happen: func(r *rig) {
 			r.object("shop/blue", "")
 			r.expect("bulkhead undo 2")
@@ -630,17 +675,38 @@ func TestTracksHaveTheirOwnLosses(t *testing.T) {
 	}
 }
 
+// On a host, a policy can carry the mode for only some containers of a service.
 func TestPolicyEnforcesOnlyThePrimary(t *testing.T) {
-	r := newRig(t)
-	r.run("shop/db")
-	primary := *r.db()
-	replica := primary
-	replica.ID, replica.Name, replica.Addrs = "shop/replica", "shop-db-2", []netip.Addr{netip.MustParseAddr("10.9.9.9")}
-	primary.Labels = patched(primary.Labels, identity.Labels{"role": "primary"})
-	r.Index.Upsert(primary)
-	r.Index.Upsert(replica)
-	r.write(strings.Replace(shopPolicy, "com.docker.compose.project: shop", "role: primary", 1))
-	r.expect()
-	r.write("")
-	r.expect("shop/db lost mode enforce (now learn) and the isolation of ingress")
+	file := func(role, annotations, rules string) string {
+		return fmt.Sprintf("---\n{apiVersion: bulkhead.dev/v1alpha1, kind: Policy, metadata: {name: %s, namespace: default, annotations: {%s}}, "+
+			"spec: {podSelector: {matchLabels: {role: %[1]s}}, policyTypes: [Ingress], ingress: [%[3]s]}}\n", role, annotations, rules)
+	}
+	const carried, port = "bulkhead.dev/workload-mode: enforce", "{ports: [{port: 5432}]}"
+	for name, tt := range map[string]struct{ other, absent, after, want string }{
+		"it is deleted":                  {want: "shop/db lost mode enforce (now learn) and the isolation of ingress"},
+		"it loses its mode":              {after: file("primary", "", port), want: "restore it: bulkhead mode shop/db enforce;"},
+		"it is narrowed in an absence":   {absent: "shop/db", after: file("primary", "", ""), want: "bulkhead protect shop/db;"},
+		"the replica has a draft":        {other: file("replica", "", ""), after: file("primary", "", port), want: "write new ones: bulkhead protect shop/db;"},
+		"the absent replica has a draft": {other: file("replica", "", ""), absent: "shop/replica", after: file("primary", "", port), want: "bulkhead protect shop/db;"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newRig(t)
+			r.run("shop/db")
+			primary, replica := *r.db(), *r.db()
+			replica.ID, replica.Name, replica.Addrs = "shop/replica", "shop-db-2", []netip.Addr{netip.MustParseAddr("10.9.9.9")}
+			primary.Labels = patched(primary.Labels, identity.Labels{"role": "primary"})
+			replica.Labels = patched(replica.Labels, identity.Labels{"role": "replica"})
+			r.Index.Upsert(primary)
+			r.Index.Upsert(replica)
+			r.write(file("primary", carried, port) + tt.other)
+			r.expect()
+
+			r.end(tt.absent)
+			r.pass(10 * time.Second)
+			r.write(tt.after + tt.other)
+			r.pass(30 * time.Second)
+			r.Index.Upsert(primary)
+			r.expect(tt.want)
+		})
+	}
 }

@@ -52,7 +52,8 @@ func (w *Watcher) commandsIn(ctx context.Context, read journals, namespaces ...s
 // declaredByPlugin returns the parts that commands of the plugin have taken from a service since its record was made, and that
 // no later command has restored, and the policies that they have deleted. A journal that cannot be read declares nothing.
 func (w *Watcher) declaredByPlugin(ctx context.Context, read journals, f finding, set *policy.Set) (taken parts, deleted []string) {
-	r, x := w.records[f.subject], f.workloads[0]
+	x := f.workloads[0]
+	r, _ := w.records[f.subject].asOf(x)
 	var byLabels parts // that the recorded labels would restore
 	for _, pod := range f.workloads {
 		byLabels |= partsBy(set, r.labeled(pod)) &^ partsBy(set, pod)

@@ -40,6 +40,12 @@ type origin struct {
 	Assigned    []string `json:"assigned,omitempty"`    // the keys in which the pods differed from their templates
 }
 
+// hasTemplate reports whether a pod has a kind of controller that the daemon may read.
+func hasTemplate(x *identity.Workload) bool {
+	kind := restart.ControllerKind(x.Labels)
+	return kind == "deployment" || kind == "statefulset"
+}
+
 func nameOf(c state.Controller) string { return c.Kind + "/" + c.Name }
 
 // relabeled returns the labeling of some pods. roles are the keys in which recent ones have differed.
@@ -54,15 +60,16 @@ func (l labeling) relabeled(workloads []*identity.Workload, roles []string) labe
 		next = labeling{}
 	}
 	for _, x := range workloads {
-		if kind := restart.ControllerKind(x.Labels); kind == "deployment" || kind == "statefulset" {
-			next.Owners = ordered.Union(next.Owners, []string{kind + "/" + controllerName(x)})
+		if hasTemplate(x) {
+			next.Owners = ordered.Union(next.Owners, []string{restart.ControllerKind(x.Labels) + "/" + controllerName(x)})
 		}
 		if keyBytes(next.Owners) > maxLabelBytes {
 			return labeling{}
 		}
 	}
-	if next.equal(l) {
+	if slices.Equal(next.Owners, l.Owners) {
 		next.Origin = l.Origin
+		next.Origin.IsRead = l.Origin.IsRead && next.equal(l)
 	}
 	return next
 }
@@ -97,17 +104,21 @@ func (l labeling) isPerPod(key string) bool {
 
 // knows reports whether the template of a controller was read for these labels.
 func (l labeling) knows(c state.Controller) bool {
+	return l.Origin.IsRead && l.isOwnedBy(c)
+}
+
+func (l labeling) isOwnedBy(c state.Controller) bool {
 	return slices.Contains(l.Origin.Controllers, nameOf(c))
 }
 
-// labeled returns a pod with the recorded labels instead of its own, if there are any.
-func (l labeling) labeled(x *identity.Workload) *identity.Workload {
+// labeled returns a pod with the recorded labels instead of its own, if there are any. One that has a group keeps its own.
+func (r record) labeled(x *identity.Workload) *identity.Workload {
 	then := *x
-	if len(l.Labels) > 0 {
-		then.Labels = identity.Labels(labels.Merge(labels.Set(x.Labels), labels.Set(l.Labels)))
+	if len(r.Labels) > 0 && len(r.groupsOf(x)) == 0 {
+		then.Labels = identity.Labels(labels.Merge(labels.Set(x.Labels), labels.Set(r.Labels)))
 		maps.DeleteFunc(then.Labels, func(key, _ string) bool {
-			_, had := l.Labels[key]
-			return !had && !naming.PerWorkload[key] && !slices.Contains(l.Varying, key)
+			_, had := r.Labels[key]
+			return !had && !naming.PerWorkload[key] && !slices.Contains(r.Varying, key)
 		})
 	}
 	return &then
@@ -136,6 +147,9 @@ func (w *Watcher) readOrigins(ctx context.Context, s *state.State, running membe
 func (w *Watcher) originOf(ctx context.Context, s *state.State, common identity.Labels, workloads []*identity.Workload) origin {
 	o := origin{IsRead: true}
 	for _, x := range workloads {
+		if !hasTemplate(x) {
+			continue
+		}
 		c, found := w.controllerOf(ctx, s, x)
 		if !found {
 			return origin{IsRead: w.controllersIn(ctx, s, x.Namespace).isRead}
@@ -158,5 +172,5 @@ func (w *Watcher) isDeleted(ctx context.Context, s *state.State, sub subject) bo
 		return false
 	}
 	read := w.controllersIn(ctx, s, sub.Namespace)
-	return read.isRead && !slices.ContainsFunc(read.list, r.knows)
+	return read.isRead && !slices.ContainsFunc(read.list, r.isOwnedBy)
 }

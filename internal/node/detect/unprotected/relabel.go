@@ -90,7 +90,9 @@ func (l relabeler) advise(ctx context.Context, f finding) (list []advice.Advice,
 // lacksPolicy reports whether a pod lacks a recorded part, or a recorded policy that would select it with the recorded labels.
 func (l relabeler) lacksPolicy(r record, x *identity.Workload) bool {
 	set, restored := l.state.Policies.Set, *x
-	restored.Labels = identity.Labels(labels.Merge(labels.Set(x.Labels), labels.Set(r.Labels)))
+	if len(r.groupsOf(x)) == 0 {
+		restored.Labels = identity.Labels(labels.Merge(labels.Set(x.Labels), labels.Set(r.Labels)))
+	}
 	return r.expectedOf(x)&^partsBy(set, x) != 0 || slices.ContainsFunc(set.Applying(&restored), func(p *policy.Policy) bool {
 		return slices.Contains(r.Policies, p.Key().String()) && !slices.Contains(set.Applying(x), p)
 	})
@@ -109,6 +111,9 @@ func (l relabeler) wouldBlock(f finding) bool {
 // recorded policy rejects it and accepts its absence, because the record also lacks derived labels.
 func (l relabeler) patchFor(r record, x *identity.Workload) labelPatch {
 	patch := labelPatch{}
+	if len(r.groupsOf(x)) > 0 { // the recorded labels may be those of another group
+		return patch
+	}
 	for _, p := range l.state.Policies.Set.Policies() {
 		if slices.Contains(r.Policies, p.Key().String()) {
 			for _, term := range termsOf(&p.Spec.PodSelector) {

@@ -438,18 +438,38 @@ func TestIsolationIsNotRestoredWithoutPermissions(t *testing.T) {
 	}
 }
 
-func TestAlertEndsWithADeploymentThatHasManyLabels(t *testing.T) {
-	r := newDeployment(t)
-	many := identity.Labels{}
-	for i := range 25 {
-		many[fmt.Sprint("example.com/label-", i)] = strings.Repeat("x", 30)
+func TestAlertEndsWithAnyDeployment(t *testing.T) {
+	for name, before := range map[string]func(*rig){
+		"it has many labels": func(r *rig) {
+			many := identity.Labels{}
+			for i := range 25 {
+				many[fmt.Sprint("example.com/label-", i)] = strings.Repeat("x", 30)
+			}
+			r.rollOut(many)
+			r.expect()
+		},
+		"a rollout begins with the loss": func(r *rig) { r.rollOut(identity.Labels{"version": "2"}) },
+		"a hook has run beside a rollout": func(r *rig) {
+			r.rollOut(identity.Labels{"version": "2"})
+			hook := *r.db()
+			hook.ID, hook.Name, hook.Addrs = "shop/hook", "migrate-b4m9q", nil
+			hook.Labels = patched(hook.Labels, identity.Labels{"pod-template-hash": "", "job-name": "migrate"})
+			r.Index.Upsert(hook)
+			r.expect()
+			r.end("shop/hook")
+			r.expect()
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newDeployment(t)
+			before(r)
+			r.object("shop/db", "")
+			r.expect("shop/db lost")
+
+			r.end("shop/db")
+			r.controllers = nil
+			r.pass(time.Minute)
+			r.expect()
+		})
 	}
-	r.rollOut(many)
-	r.expect()
-	r.object("shop/db", "")
-	r.expect("lost")
-	r.end("shop/db")
-	r.controllers = nil
-	r.pass(time.Minute)
-	r.expect()
 }

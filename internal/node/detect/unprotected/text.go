@@ -132,7 +132,10 @@ func (w *Watcher) describeLoss(words directory.Words, group []finding, mismatche
 			}
 		}
 		if f.lost&^f.now.written != 0 {
-			policies = append(policies, w.records[f.subject].Policies...)
+			for x := range f.lostBy {
+				r, _ := w.records[f.subject].asOf(x)
+				policies = append(policies, r.Policies...)
+			}
 		}
 	}
 
@@ -158,7 +161,7 @@ func (w *Watcher) describeLoss(words directory.Words, group []finding, mismatche
 // openingPolicies names the policies whose wide rules cause a loss.
 func openingPolicies(s *state.State, group []finding) (names []string) {
 	for _, f := range group {
-		for _, x := range f.workloads {
+		for x := range f.lostBy {
 			for _, p := range s.Policies.Set.Applying(x) {
 				if f.isOpenedBy(p) {
 					names = append(names, p.Key().String())
@@ -186,9 +189,9 @@ func (w *Watcher) mismatches(s *state.State, group []finding) (list []string) {
 
 			// A policy may always have been for only some of the pods, such as a canary.
 			isLeftOut := func(x *identity.Workload) bool {
-				return !isSelected(x) && (len(r.Labels) == 0 || isSelected(r.labeled(x)))
+				return !isSelected(x) && len(r.groupsOf(x)) == 0 && (len(r.Labels) == 0 || isSelected(r.labeled(x)))
 			}
-			if p != nil && (slices.ContainsFunc(f.workloads, isLeftOut) || !slices.ContainsFunc(r.withStandIns(f.workloads), isSelected)) {
+			if p != nil && (slices.ContainsFunc(f.workloads, isLeftOut) || !slices.ContainsFunc(f.workloads, isSelected)) {
 				list = append(list, fmt.Sprintf("%s (%s)", name, metav1.FormatLabelSelector(&p.Spec.PodSelector)))
 			}
 		}

@@ -10,7 +10,6 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/directory"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
-	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -193,7 +192,7 @@ func (w *Watcher) followFor(c change, sub subject, running members) {
 
 	lacks := w.records[sub].lostBy(c.after, sub, present...) != 0
 	if lacks && sub.quarantine == "" && w.edits.hasAllEdits(sub.Namespace) && (len(w.lapseOf(sub).enforced) == 0 || endsActive) {
-		w.noteEnforced(sub, present, c.before.Policies.Set, c.at)
+		w.noteEnforced(sub, workloads, c.before.Policies.Set, c.at)
 	}
 }
 
@@ -248,7 +247,7 @@ func (w *Watcher) observe(s *state.State, running members, now time.Time) {
 		if sub := (subject{identity.Service{Namespace: o.Namespace, Name: o.Name}, o.Kind}); o.InNamespace { // only commands end the others
 			r := w.records[sub]
 			r.Parts, r.Until = quarantined, o.Until
-			w.raise(sub, r, now, now)
+			w.raise(sub, r, now)
 		}
 	}
 }
@@ -271,17 +270,9 @@ func (w *Watcher) isOpenElsewhere(s *state.State, sub subject) bool {
 
 // update makes the current state the record of a service whose running workloads lack nothing.
 func (w *Watcher) update(s *state.State, sub subject, workloads []*identity.Workload, now time.Time) {
-	old := w.records[sub]
-	r := w.describe(s, workloads, old.regrouped(s, sub, workloads, now))
+	r := w.describe(s, workloads, w.records[sub].regrouped(s, sub, workloads, now))
 	r.Stray = r.Stray && protectionOf(s, sub, workloads...).active()&isolation == 0
-
-	// If an absent pod would lack something, the record must still show on its return whether a command has declared that.
-	since := now
-	if len(r.Groups) > 0 && r.lostBy(s, sub, r.withStandIns(workloads)...) != 0 {
-		policies := ordered.Union(old.Policies, r.Policies)
-		r.Policies, r.ModeFrom, since = policies[:min(len(policies), maxPolicies)], old.ModeFrom, old.Since
-	}
-	w.raise(sub, r, since, now)
+	w.raise(sub, r, now)
 }
 
 // describe adds to a record where its parts come from.
@@ -302,9 +293,8 @@ func (w *Watcher) describe(s *state.State, workloads []*identity.Workload, r rec
 	return r
 }
 
-// raise stores a record if it differs from the known one, or if that needs renewal. If its protection differs, commands
-// before since no longer declare a loss.
-func (w *Watcher) raise(sub subject, r record, since, now time.Time) {
+// raise stores a record if it differs from the known one, or if that needs renewal.
+func (w *Watcher) raise(sub subject, r record, now time.Time) {
 	old, known := w.records[sub]
 	// The commands behind a lapse that has ended must not count as declaring a later one.
 	recovers := !r.Stray && w.lapses[sub] != nil
@@ -314,12 +304,9 @@ func (w *Watcher) raise(sub subject, r record, since, now time.Time) {
 	isSame := r.Parts == old.Parts && r.ModeFrom == old.ModeFrom && r.Stray == old.Stray && r.Until.Equal(old.Until) &&
 		r.Missing == old.Missing && r.Untried == old.Untried && slices.Equal(r.Policies, old.Policies)
 	hasSameWorkloads := r.labeling.equal(old.labeling) && r.grouping.equal(old.grouping)
-	switch {
-	case !known || recovers:
+	if !known || !isSame || recovers {
 		r.Since = now
-	case !isSame:
-		r.Since = since
-	case now.Before(old.Written.Add(renewEvery)) && hasSameWorkloads:
+	} else if now.Before(old.Written.Add(renewEvery)) && hasSameWorkloads {
 		return
 	}
 	w.put(sub, r)

@@ -178,7 +178,7 @@ func (w *Watcher) managedCauses(ctx context.Context, l loss) (list []string, nam
 				shared[first], sharing[first] = c.policies, map[string][]*identity.Workload{}
 			}
 			for _, namespace := range []string{f.Namespace, ""} {
-				sharing[first][namespace] = append(sharing[first][namespace], f.workloads...)
+				sharing[first][namespace] = append(sharing[first][namespace], f.lacking()...)
 			}
 		}
 	}
@@ -229,7 +229,7 @@ func (l loss) split(c edits, later rewind) (part edits, namespaces []string, oth
 		current := l.state.Policies.Set.Find(policy.Key(e.PolicyName))
 		afterLater := later.policy(e.PolicyName)
 		isPart := slices.ContainsFunc(within[e.Namespace], func(f finding) bool {
-			concerns := slices.ContainsFunc(f.workloads, applies) || f.isOpenedBy(current)
+			concerns := slices.ContainsFunc(f.lacking(), applies) || f.isOpenedBy(current)
 
 			// A second wide rule takes nothing more, so it is no cause.
 			opens := f.isOpenedBy(afterLater) && !f.isOpenedBy(before.Find(policy.Key(e.PolicyName)))

@@ -165,9 +165,7 @@ func (w *Watcher) compareLosses(s *state.State) {
 		if len(l.enforced) == 0 {
 			continue
 		}
-		f := finding{subject: sub, workloads: running().workloadsOf(s, sub)}
-		f.now = w.records[sub].protectionIn(s, sub, f.workloads...)
-		f.lost = w.records[sub].Parts &^ f.now.active()
+		f := w.compare(s, sub, running())
 		if f.lost != 0 && (f.now.written != 0 || len(running()[sub]) > 0) {
 			w.noteUntried(f, current)
 		}
@@ -193,7 +191,14 @@ func (w *Watcher) noteUntried(f finding, current *comparison) {
 			relabeled.workloads = append(relabeled.workloads, then)
 		}
 	}
-	narrowed := current.narrows(l.enforced, f) || current.narrows(l.enforced, relabeled)
+
+	// No daemon has compared the policies of a group that lost its parts in its absence. Only a mode would enforce those.
+	isUnfollowed := func(x *identity.Workload) bool {
+		_, isEarlier := r.asOf(x)
+		return isEarlier
+	}
+	narrowed := current.narrows(l.enforced, f) || current.narrows(l.enforced, relabeled) ||
+		f.now.mode != policy.Enforce && slices.ContainsFunc(f.workloads, isUnfollowed)
 	l.narrowed = l.narrowed || narrowed
 	if untried := l.wasUntried || narrowed; untried != r.Untried {
 		r.Untried = untried
