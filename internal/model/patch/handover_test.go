@@ -282,6 +282,40 @@ func TestHandoverWritesMissingPolicies(t *testing.T) {
 	}
 }
 
+func TestHandoverSelectsAServiceWhoseLabelHasChanged(t *testing.T) {
+	for other, want := range map[string]string{
+		"cache": "web>db:5432@db=exact web>db:5432@web=exact",
+		"web":   "web>db:5432@db=wider web>db:5432@web=none", // another service has that label too
+	} {
+		ix := identity.NewIndex("n1")
+		run := func(id, service, app string, host int) {
+			ix.Upsert(identity.Workload{
+				ID: id, Namespace: "shop", Name: id, Service: podEnd(service).Service, Source: identity.SourceInventory,
+				Labels: identity.Labels{"app": app, "tier": "all"}, Addrs: addrs(fmt.Sprint("10.0.0.", host)),
+			})
+		}
+		run("db-1", "db", "db", 3)
+		run("cache-1", "cache", other, 4)
+		for i, app := range []string{"web", "typo", "web"} {
+			ix.Withdraw(fmt.Sprint("web-", i-1), identity.SourceInventory)
+			run(fmt.Sprint("web-", i), "web", app, 2)
+		}
+
+		const everything = "podSelector: {}" + bothTypes
+		open := native("open", everything+", ingress: [{from: [{podSelector: {}}]}], egress: [{to: [{podSelector: {}}]}]")
+		s := inCluster(t, []flow.Edge{webToDB}, portable("emptied", everything), open)
+		s.State = (&state.State{View: ix.View()}).With(s.State.Policies, s.State.Modes)
+		p, after := patchOf(t, s, api.PatchRequest{Handover: "shop", Kubernetes: true})
+		if got := strandedText(p.Stranded); got != want {
+			t.Errorf("beside app=%s: got %q, want %q", other, got, want)
+		}
+		if other == "cache" {
+			wantAlone(t, after, policy.Allow, webToDB)
+			wantAlone(t, after, policy.Deny, cacheToDB)
+		}
+	}
+}
+
 func TestHandoverCopiesNoRuleWithoutItsException(t *testing.T) {
 	s := inCluster(t, []flow.Edge{webToDB, cacheToDB}, portable("emptied", "podSelector: {}"),
 		native("db", db+", ingress: [{from: [{podSelector: {}}]}]"),

@@ -140,7 +140,23 @@ func (w *Writer) plainSelector(workload *identity.Workload) (selector metav1.Lab
 	if usual := *w.selectorOf(workload); !identity.UsesDerivedLabel(usual) {
 		return usual, true
 	}
-	return w.View.SelectorOf(workload.Service, w.View.LabelOrder)
+	if selector, exact = w.View.SelectorOf(workload.Service, w.View.LabelOrder); exact {
+		return selector, true
+	}
+
+	// A label whose value has ever changed is in no such selector. If it names the application, its present value serves.
+	order := w.View.LabelOrder
+	if len(order) == 0 {
+		order = identity.DefaultLabelOrder
+	}
+	for _, key := range order {
+		p := policy.Policy{Kind: policy.KindNetworkPolicy, Namespace: workload.Namespace}
+		p.Spec.PodSelector.MatchLabels = map[string]string{key: workload.Labels[key]}
+		if workload.Labels[key] != "" && w.selectsAll(&p, workload) && !w.selectsOthers(&p, workload) {
+			return p.Spec.PodSelector, true
+		}
+	}
+	return selector, false
 }
 
 // podsOf returns the peer for the service of another workload, if there is one.
