@@ -187,6 +187,9 @@ func (w *Watcher) hasLasted(f finding) bool {
 	l, now := w.lapseOf(f.subject), w.env.Now()
 	if l.since.IsZero() {
 		l.since = now
+		if len(l.causes) > 0 { // its pods have started after the loss, as those of other services may
+			w.lastCause = now
+		}
 	}
 	wait := settleTime
 	if len(l.causes) > 0 && now.Sub(w.lastCause) < settleTime {

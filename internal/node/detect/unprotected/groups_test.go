@@ -229,7 +229,8 @@ func TestRolesOfStatefulSet(t *testing.T) {
 		want   []string
 	}{
 		"the strictest role loses a policy": {
-			want: []string{lost + " the isolation of egress;", "restore it: bulkhead undo 2;"}, happen: func(r *rig) { r.object("shop/out", "") },
+			want:   []string{lost + " the isolation of egress; that affects only some pods of shop/web; that protection came from Policy shop/out;", "undo 2;"},
+			happen: func(r *rig) { r.object("shop/out", "") },
 		},
 		"its loss is accepted, and another follows": {want: []string{lost + " the isolation of ingress;"}, happen: func(r *rig) {
 			r.object("shop/out", "")
@@ -641,7 +642,7 @@ func TestTracksHaveTheirOwnLosses(t *testing.T) {
 			r.runWeb("blue", "blue", identity.ByOwner)
 		}},
 		"the other has always had a wide rule": {
-			want: []string{"shop/green; no command of Bulkhead declared this; restore the missing policies"},
+			want: []string{"shop/blue; no command of Bulkhead declared this; restore the missing policies"},
 			happen: func(r *rig) {
 				r.command("shop/green", spec("green")+", ingress: [{from: [{network: world}]}]")
 				r.expect()

@@ -358,6 +358,16 @@ func TestRoleIsNotRemovedFromPod(t *testing.T) {
 	}
 }
 
+func TestAlertPointsToTheOperator(t *testing.T) {
+	r := newDeployment(t)
+	r.setLabels(patched(r.db().Labels, identity.Labels{"role": "primary"}))
+	r.object("shop/primary", "podSelector: {matchLabels: {role: primary}}, policyTypes: [Egress]")
+	r.expect()
+
+	r.rollOut(nil)
+	r.expect("came from Policy shop/primary;", "the template did not set the label role, so check the operator")
+}
+
 func TestTemplateIsRestoredBesideAPodThatWasFixedByHand(t *testing.T) {
 	r := newDeployment(t)
 	r.rollOut(identity.Labels{"app": "redis"})

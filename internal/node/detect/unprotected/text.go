@@ -1,12 +1,10 @@
 package unprotected
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
@@ -16,7 +14,6 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/advice"
-	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/count"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -46,7 +43,7 @@ func (w *Watcher) alertOf(ctx context.Context, s *state.State, e episode, group 
 	default:
 		a.Details.AddAffected(storedNames(group)...)
 		mismatches, opening := w.mismatches(s, group), openingPolicies(s, group)
-		a.Reason = w.describeLoss(words, group, mismatches, opening)
+		a.Reason = w.describeLoss(s, words, group, mismatches, opening)
 		all, managed := w.restoring(ctx, s, words, group)
 		list, label := all[:min(len(all), maxNamed)], "restore it: "
 		has := func(p advice.Purpose) bool {
@@ -72,6 +69,10 @@ func (w *Watcher) alertOf(ctx context.Context, s *state.State, e episode, group 
 			if len(mismatches) > 0 {
 				label = "restore the labels or the selectors in their source; to keep the new labels, write policies for them: "
 			}
+			if keys := w.missingAssigned(group); len(mismatches) > 0 && len(keys) > 0 {
+				label = "the template did not set the label " + count.List(keys, maxNamed) + ", so check the operator or user that did; " +
+					"to keep the new labels, write policies for them: "
+			}
 		}
 		if len(managed) > 0 {
 			label = count.List(managed, maxNamed) + ", so revert the commit in its source; if no commit caused this, apply the source again; " +
@@ -93,6 +94,21 @@ func (w *Watcher) alertOf(ctx context.Context, s *state.State, e episode, group 
 		a.Advice += "; to accept the new state, acknowledge this alert"
 	}
 	return a
+}
+
+// missingAssigned returns the keys of the labels that some pods have lost, and that did not come from their templates.
+func (w *Watcher) missingAssigned(group []finding) (keys []string) {
+	for _, f := range group {
+		r := w.records[f.subject]
+		for x := range f.lostBy {
+			for key, value := range r.Labels {
+				if x.Labels[key] != value && slices.Contains(r.Origin.Assigned, key) {
+					keys = append(keys, key)
+				}
+			}
+		}
+	}
+	return ordered.Union(keys)
 }
 
 // suggest adds commands that are to be run in order to an alert, and returns them as one line.
@@ -117,8 +133,9 @@ func namesOf(words directory.Words, group []finding) string {
 }
 
 // describeLoss names what each service has lost, and the causes.
-func (w *Watcher) describeLoss(words directory.Words, group []finding, mismatches, opening []string) string {
+func (w *Watcher) describeLoss(s *state.State, words directory.Words, group []finding, mismatches, opening []string) string {
 	var kinds, sentences, authors, policies []string
+	var partly []finding
 	byKind := map[string][]finding{}
 	for _, f := range group {
 		text := lossText(words, f)
@@ -132,15 +149,18 @@ func (w *Watcher) describeLoss(words directory.Words, group []finding, mismatche
 			}
 		}
 		if f.lost&^f.now.written != 0 {
-			for x := range f.lostBy {
-				r, _ := w.records[f.subject].asOf(x)
-				policies = append(policies, r.Policies...)
-			}
+			policies = append(policies, w.lostProviders(s, f)...)
+		}
+		if len(f.lostBy) < len(f.workloads) && f.now.mode == policy.Enforce {
+			partly = append(partly, f)
 		}
 	}
 
 	for _, text := range kinds {
 		sentences = append(sentences, namesOf(words, byKind[text])+" lost "+text)
+	}
+	if len(partly) > 0 {
+		sentences = append(sentences, "that affects only some "+words.Pod()+"s of "+namesOf(words, partly))
 	}
 	if len(policies) > 0 {
 		sentences = append(sentences, "that protection came from "+count.List(ordered.Union(policies), maxNamed))
@@ -156,6 +176,33 @@ func (w *Watcher) describeLoss(words directory.Words, group []finding, mismatche
 		author += ", and it was done by " + count.List(ordered.Union(authors), maxNamed)
 	}
 	return strings.Join(append(sentences, author), "; ")
+}
+
+// lostProviders names the recorded policies behind a loss. One that is unchanged, and applies to the same pods as before, has
+// taken nothing. If that holds for all, a wide rule has overridden them.
+func (w *Watcher) lostProviders(s *state.State, f finding) []string {
+	set, applying := s.Policies.Set, map[string]*policy.Policy{}
+	for _, x := range f.workloads {
+		for _, p := range set.Applying(x) {
+			applying[p.Key().String()] = p
+		}
+	}
+
+	var all, changed []string
+	for x := range f.lostBy {
+		r, _ := w.records[f.subject].asOf(x)
+		now, then := set.Applying(x), set.Applying(r.labeled(x))
+		isIntact := func(name string) bool {
+			p := applying[name]
+			return p != nil && !s.Policies.ByRef[state.PolicyRefOf(p)].Applied.After(r.Since) && slices.Contains(now, p) == slices.Contains(then, p)
+		}
+		all = ordered.Union(all, r.Policies)
+		changed = ordered.Union(changed, slices.DeleteFunc(slices.Clone(r.Policies), isIntact))
+	}
+	if len(changed) == 0 {
+		return all
+	}
+	return changed
 }
 
 // openingPolicies names the policies whose wide rules cause a loss.
@@ -233,87 +280,4 @@ func lossText(words directory.Words, f finding) string {
 		}
 	}
 	return strings.Join(texts, " and ")
-}
-
-// restoring returns the commands that end some losses. An undo also restores the rules, so it is preferred. If it would be
-// refused for a policy, managed has the reason. The losses with a cause in that namespace then get no remedy, because a part
-// of one could block calls.
-func (w *Watcher) restoring(ctx context.Context, s *state.State, words directory.Words, group []finding) (list []advice.Advice, managed []string) {
-	isSeen := func(f finding) bool { return w.env.Config.Kubernetes != nil && f.quarantine == "" && len(f.causes) > 0 }
-	seen := slices.DeleteFunc(slices.Clone(group), func(f finding) bool { return !isSeen(f) })
-	managed, namespaces := w.managedCauses(ctx, loss{s, seen, w.env.Now()})
-	needsCommit := func(f finding) bool { return namespaces[f.Namespace] || namespaces[""] }
-	list = w.undoing(ctx, loss{s, slices.DeleteFunc(seen, needsCommit), w.env.Now()})
-	if len(list) > maxNamed { // a part of them could restore an isolation without its permissions
-		list = nil
-	}
-	canUndo := len(list) > 0
-	if len(managed) > 0 {
-		list = slices.Insert(list, 0, advice.Inspecting("kubectl bulkhead policy history"))
-	}
-
-	ctx, cancel := context.WithTimeout(ctx, journalWait)
-	defer cancel()
-	labels := relabeler{w, s}
-
-	var modes, policies []finding
-	for _, f := range group {
-		if isSeen(f) && (canUndo || needsCommit(f)) {
-			continue
-		}
-		relabeling, needsMode := labels.advise(ctx, f)
-		mayEnforce := !labels.wouldBlock(f) && !w.records[f.subject].Untried
-		switch {
-		case f.quarantine != "":
-			c := command.Quarantine(f.target().Shown(s.View))
-			if until := w.records[f.subject].Until; !until.IsZero() {
-				c = c.For(max(until.Sub(w.env.Now()).Round(time.Minute), time.Minute))
-			}
-			list = append(list, advice.Advice{Command: c.String(), Purpose: advice.Quarantine, Services: []string{f.String()}})
-		case len(relabeling) > 0:
-			list = append(list, relabeling...)
-			if needsMode && mayEnforce {
-				modes = append(modes, f)
-			}
-		case f.lost&^f.now.written == 0 && mayEnforce:
-			modes = append(modes, f)
-		default:
-			policies = append(policies, f)
-		}
-	}
-
-	if len(modes) > maxNamed {
-		modes, policies = nil, append(policies, modes...)
-	}
-	for _, f := range modes {
-		line := command.Mode(words.Service(f.Service), policy.Enforce.String()).String()
-		list = append(list, advice.Advice{Command: line, Purpose: advice.Enforce, Services: []string{f.String()}})
-	}
-	if len(policies) > 0 {
-		list = append(list, protecting(words, policies)...)
-	}
-	return list, managed
-}
-
-// protecting returns the run of protect for some services.
-func protecting(words directory.Words, group []finding) []advice.Advice {
-	services := storedNames(group)
-	c := command.Protect(words.Names(services)...)
-	if len(group) > maxNamed {
-		c, services = command.Protect().Flag("-A"), nil
-	}
-
-	// The optional steps are only for services that are enforced.
-	var lost parts
-	for _, f := range group {
-		lost |= cmp.Or(f.lost, isolation)
-	}
-	keepsIsolation := lost&^(lookups|closedNode) == 0
-	if keepsIsolation && lost&lookups != 0 {
-		c = c.Flag("--lookups")
-	}
-	if keepsIsolation && lost&closedNode != 0 {
-		c = c.Flag("--close-node")
-	}
-	return []advice.Advice{{Command: c.String(), Purpose: advice.Protect, Services: services}}
 }

@@ -313,6 +313,24 @@ func TestAlertWaitsForTheLastEdit(t *testing.T) {
 	}
 }
 
+// The pods of a namespace that was created again start one after the other.
+func TestAlertWaitsForServicesThatStartLater(t *testing.T) {
+	r := newCluster(t)
+	r.end("shop/db shop/web")
+	r.label("shop", nil)
+	r.expect()
+
+	r.run("shop/db")
+	r.pass(5 * time.Second)
+	r.run("shop/web")
+	for end := r.now.Add(time.Minute); len(r.alerts) == 0 && r.now.Before(end); {
+		r.pass(5 * time.Second)
+	}
+	if len(r.alerts) != 1 || !strings.HasPrefix(r.alerts[0].Reason, "shop/db, shop/web lost") {
+		t.Errorf("got %+v first, want both services", r.alerts)
+	}
+}
+
 func TestFurtherEditsDelayAnAlertByLessThanAMinute(t *testing.T) {
 	r := newCluster(t)
 	r.label("shop", nil)

@@ -9,6 +9,7 @@
 //   - groups.go decides what is expected of each pod of a service whose pods differ, and regroup.go updates that;
 //   - journal.go recognizes the commands of the kubectl plugin, which reach a daemon like the writes of any other tool;
 //   - findings.go decides which differences are reported, episodes.go groups them into alerts, and text.go words those;
+//   - remedies.go chooses the commands that an alert suggests;
 //   - undo.go finds the changes whose undo restores a loss, and rewind.go decides whether they can still be undone;
 //   - untried.go keeps the advice from enforcing policies that were edited with the loss, or after it, and
 //     comparison.go compares them;
