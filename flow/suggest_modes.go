@@ -23,7 +23,7 @@ func joinKeepingModes(list []Suggestion, active *policy.Set, v *identity.View) [
 	var byMode [policy.Enforce + 1][]Suggestion
 	for _, s := range list {
 		mode := policy.Learn
-		if w := v.StandIn(s.Service); replaced[s.Policy.Key()] {
+		if w := v.StandIn(s.Service); replaced[s.Policy.Key()] && maySelect(active, s.Policy.Key(), s.Service, v) {
 			mode = active.Find(s.Policy.Key()).WorkloadMode()
 		} else if w != nil && len(replaced) > 0 { // it may share the policy of another service
 			for _, p := range slices.Concat(active.About(w, policy.Ingress), active.About(w, policy.Egress)) {
@@ -46,4 +46,12 @@ func joinKeepingModes(list []Suggestion, active *policy.Set, v *identity.View) [
 		}
 	}
 	return out
+}
+
+// maySelect reports whether an active policy selects a workload of a service, or the service is unknown. The policy's name
+// does not show that, because the service may have other labels by now.
+func maySelect(active *policy.Set, key policy.Key, service identity.Service, v *identity.View) bool {
+	selects, standIn := active.Selector(key), v.StandIn(service)
+	return standIn == nil || selects(standIn) ||
+		slices.ContainsFunc(v.In(service.Namespace), func(w *identity.Workload) bool { return w.Service == service && selects(w) })
 }
