@@ -283,9 +283,11 @@ func TestHandoverWritesMissingPolicies(t *testing.T) {
 }
 
 func TestHandoverSelectsAServiceWhoseLabelHasChanged(t *testing.T) {
-	for other, want := range map[string]string{
-		"cache": "web>db:5432@db=exact web>db:5432@web=exact",
-		"web":   "web>db:5432@db=wider web>db:5432@web=none", // another service has that label too
+	const exact, stranded = "web>db:5432@db=exact web>db:5432@web=exact", "web>db:5432@db=wider web>db:5432@web=none"
+	for _, tt := range []struct{ service, app, want string }{ // of a further pod
+		{"cache", "cache", exact},
+		{"cache", "web", stranded},
+		{"web", "web-canary", stranded},
 	} {
 		ix := identity.NewIndex("n1")
 		run := func(id, service, app string, host int) {
@@ -295,7 +297,7 @@ func TestHandoverSelectsAServiceWhoseLabelHasChanged(t *testing.T) {
 			})
 		}
 		run("db-1", "db", "db", 3)
-		run("cache-1", "cache", other, 4)
+		run("x-1", tt.service, tt.app, 4)
 		for i, app := range []string{"web", "typo", "web"} {
 			ix.Withdraw(fmt.Sprint("web-", i-1), identity.SourceInventory)
 			run(fmt.Sprint("web-", i), "web", app, 2)
@@ -306,10 +308,10 @@ func TestHandoverSelectsAServiceWhoseLabelHasChanged(t *testing.T) {
 		s := inCluster(t, []flow.Edge{webToDB}, portable("emptied", everything), open)
 		s.State = (&state.State{View: ix.View()}).With(s.State.Policies, s.State.Modes)
 		p, after := patchOf(t, s, api.PatchRequest{Handover: "shop", Kubernetes: true})
-		if got := strandedText(p.Stranded); got != want {
-			t.Errorf("beside app=%s: got %q, want %q", other, got, want)
+		if got := strandedText(p.Stranded); got != tt.want {
+			t.Errorf("beside a pod of %s with app=%s: got %q, want %q", tt.service, tt.app, got, tt.want)
 		}
-		if other == "cache" {
+		if tt.want == exact {
 			wantAlone(t, after, policy.Allow, webToDB)
 			wantAlone(t, after, policy.Deny, cacheToDB)
 		}

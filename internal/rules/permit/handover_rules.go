@@ -152,7 +152,11 @@ func (w *Writer) plainSelector(workload *identity.Workload) (selector metav1.Lab
 	for _, key := range order {
 		p := policy.Policy{Kind: policy.KindNetworkPolicy, Namespace: workload.Namespace}
 		p.Spec.PodSelector.MatchLabels = map[string]string{key: workload.Labels[key]}
-		if workload.Labels[key] != "" && w.selectsAll(&p, workload) && !w.selectsOthers(&p, workload) {
+		differs := func(x *identity.Workload) bool {
+			return x.Service == workload.Service && x.Labels[key] != workload.Labels[key]
+		}
+		isShared := workload.Labels[key] != "" && !slices.ContainsFunc(w.View.In(workload.Namespace), differs)
+		if isShared && !w.selectsOthers(&p, workload) {
 			return p.Spec.PodSelector, true
 		}
 	}
