@@ -218,6 +218,10 @@ var correctionsOfV09 = []*correction{
 		result: "It also asks the questions `ended` and `runs` if an ended service of a project differs from a running one only by a number or a time.",
 	},
 	{
+		since: "v0.9.0", commands: "`policy generate`, `protect`",
+		result: "A generated policy does not keep the mode of an active policy with its name that no longer selects the service.",
+	},
+	{
 		since: "v0.9.0", commands: "the emergency switch",
 		result: "Without a daemon, a new container of Docker or Nomad waits if its labels put it into a quarantined service, whatever its name is.",
 	},
