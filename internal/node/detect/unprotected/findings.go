@@ -35,7 +35,8 @@ type finding struct {
 	subject
 	kind      string
 	scope     string
-	workloads []*identity.Workload // with stand-ins for its absent groups
+	present   []*identity.Workload // see workloadsOf
+	workloads []*identity.Workload // the same, with stand-ins for its absent groups
 
 	lost   parts                        // by those that are present; for kindLost, with the following four fields
 	lostBy map[*identity.Workload]parts // has each workload that lacks something
@@ -60,7 +61,7 @@ func (f finding) lacking() []*identity.Workload { return slices.Collect(maps.Key
 // compare returns the finding of a subject without its kind and its causes.
 func (w *Watcher) compare(s *state.State, sub subject, running members) finding {
 	r, present := w.records[sub], running.workloadsOf(s, sub)
-	f := finding{subject: sub, workloads: r.withStandIns(present)}
+	f := finding{subject: sub, present: present, workloads: r.withStandIns(present)}
 	if r.Parts == 0 || present == nil {
 		return f
 	}
@@ -187,10 +188,11 @@ func (w *Watcher) hasLasted(f finding) bool {
 	l, now := w.lapseOf(f.subject), w.env.Now()
 	if l.since.IsZero() {
 		l.since = now
-		if len(l.causes) > 0 { // its pods have started after the loss, as those of other services may
+		if len(l.causes) > 0 && !l.hasRun { // its pods have started after the loss, as those of other services may
 			w.lastCause = now
 		}
 	}
+	l.hasRun = true
 	wait := settleTime
 	if len(l.causes) > 0 && now.Sub(w.lastCause) < settleTime {
 		wait = maxSettleTime

@@ -124,8 +124,8 @@ func (g grouping) withStandIns(workloads []*identity.Workload) []*identity.Workl
 	return all
 }
 
-// groupsOf returns the groups that have the selected labels of a pod. Roles move between controllers too, so it may replace the
-// pod of another one, unless a rollout has changed its labels.
+// groupsOf returns the groups that have the selected labels of a pod. It may replace the pod of another controller, as after a
+// failover. In a service without roles, a pod of a new template does not, because the rollout has given it those labels.
 func (g grouping) groupsOf(x *identity.Workload) []group {
 	if len(g.Groups) == 0 {
 		return nil
@@ -133,7 +133,7 @@ func (g grouping) groupsOf(x *identity.Workload) []group {
 	controller := controllerName(x)
 	isOwn := func(other group) bool { return other.Controller == controller }
 	isUnchanged := func(other group) bool { return isOwn(other) && templateOf(other.Labels) == templateOf(x.Labels) }
-	isOfNewTemplate := slices.ContainsFunc(g.Groups, isOwn) && !slices.ContainsFunc(g.Groups, isUnchanged)
+	isOfNewTemplate := len(g.Roles) == 0 && slices.ContainsFunc(g.Groups, isOwn) && !slices.ContainsFunc(g.Groups, isUnchanged)
 
 	return slices.DeleteFunc(slices.Clone(g.Groups), func(other group) bool {
 		return !other.matches(x, g.Selected) || isOfNewTemplate && other.isAbsent() && !isOwn(other)

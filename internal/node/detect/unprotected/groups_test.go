@@ -711,3 +711,53 @@ func TestPolicyEnforcesOnlyThePrimary(t *testing.T) {
 		})
 	}
 }
+
+// Each instance has its own StatefulSet. The operator updates the replica, switches over, and updates the former primary.
+func TestRolloutWithSwitchover(t *testing.T) {
+	r := newRig(t, inKubernetes)
+	start := func(instance, role, template string) {
+		r.runWeb(instance, "stable", identity.ByOwner, labeled("role", role), inStatefulSet(instance+"-0", template))
+		r.expect()
+	}
+	r.controllers = []state.Controller{{Kind: "statefulset", Name: "web-one", Rolls: true}, {Kind: "statefulset", Name: "web-two", Rolls: true}}
+	r.object("shop/web", webIngress)
+	r.object("shop/out", "podSelector: {matchLabels: {role: primary}}, policyTypes: [Egress]")
+	r.label("shop", enforce)
+	start("two", "replica", "a")
+	start("one", "primary", "a")
+
+	start("two", "replica", "b")
+	r.end("one")
+	start("two", "primary", "b")
+	start("one", "replica", "b")
+}
+
+// A pod starts without a role under any operator. That must not excuse the loss of all roles hours later.
+func TestAllRolesAreLost(t *testing.T) {
+	for name, tt := range map[string]struct{ first, second, template string }{
+		"the labels are removed": {template: "a"},
+		"a rollout renames them": {"leader", "standby", "b"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newRig(t, inKubernetes)
+			start := func(ordinal, role, template string) {
+				r.runWeb(ordinal, "stable", identity.ByOwner, inStatefulSet(ordinal, template), func(w *identity.Workload) {
+					w.Labels = patched(w.Labels, identity.Labels{"role": role})
+				})
+			}
+			r.object("shop/primary", "podSelector: {matchLabels: {role: primary}}, policyTypes: [Ingress, Egress]")
+			r.object("shop/replica", "podSelector: {matchLabels: {role: replica}}, policyTypes: [Ingress]")
+			r.label("shop", enforce)
+			start("0", "primary", "a")
+			start("1", "", "a")
+			r.pass(10 * time.Second)
+			start("1", "replica", "a")
+			r.pass(6 * time.Hour)
+
+			start("0", tt.first, tt.template)
+			start("1", tt.second, tt.template)
+			r.expect("shop/web lost the isolation of ingress; that protection came from",
+				"the labels no longer match Policy shop/primary (role=primary), Policy shop/replica (role=replica);")
+		})
+	}
+}

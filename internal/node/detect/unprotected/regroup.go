@@ -35,16 +35,11 @@ func (r record) regrouped(s *state.State, sub subject, workloads []*identity.Wor
 		return protectionOf(s, sub, x).active()
 	}
 
-	wait := replaceTime
-	if len(r.Roles) > 0 {
-		wait = repairTime
-	}
-
 	// An absent group gains what edits give to its labels. What they take is a loss once a pod returns.
 	var absent []group
 	for _, g := range r.Groups {
 		g.Ended = cmp.Or(g.Ended, now.UTC())
-		if !g.endedWithin(wait, now) || slices.ContainsFunc(workloads, func(x *identity.Workload) bool { return g.contains(x, r.Selected) }) {
+		if !g.endedWithin(g.awaitedFor(r.Roles), now) || slices.ContainsFunc(workloads, func(x *identity.Workload) bool { return g.contains(x, r.Selected) }) {
 			continue
 		}
 		pod := g.standIn(workloads[0])
@@ -81,6 +76,14 @@ func (r record) regrouped(s *state.State, sub subject, workloads []*identity.Wor
 	}
 
 	return r.withGroups(all)
+}
+
+// awaitedFor returns how long a group stays after its last pod. One without a role may only have been waiting for its operator.
+func (g group) awaitedFor(roles []string) time.Duration {
+	if slices.ContainsFunc(roles, func(key string) bool { return g.Labels[key] != "" }) {
+		return repairTime
+	}
+	return replaceTime
 }
 
 func (g grouping) isTooLarge() bool {

@@ -368,6 +368,18 @@ func TestAlertPointsToTheOperator(t *testing.T) {
 	r.expect("came from Policy shop/primary;", "the template did not set the label role, so check the operator")
 }
 
+func TestAlertBlamesNoLabelThatNoPolicySelects(t *testing.T) {
+	const zone = "topology.kubernetes.io/zone"
+	r := newDeployment(t)
+	r.setLabels(patched(r.db().Labels, identity.Labels{zone: "a"}))
+	r.expect()
+
+	r.controllers[0].Rolls = false // so that no patch is advised
+	r.rollOut(identity.Labels{"app": "redis"})
+	r.setLabels(patched(r.db().Labels, identity.Labels{zone: "b"}))
+	r.expect("restore the labels or the selectors in their source")
+}
+
 func TestTemplateIsRestoredBesideAPodThatWasFixedByHand(t *testing.T) {
 	r := newDeployment(t)
 	r.rollOut(identity.Labels{"app": "redis"})

@@ -69,7 +69,7 @@ func (w *Watcher) alertOf(ctx context.Context, s *state.State, e episode, group 
 			if len(mismatches) > 0 {
 				label = "restore the labels or the selectors in their source; to keep the new labels, write policies for them: "
 			}
-			if keys := w.missingAssigned(group); len(mismatches) > 0 && len(keys) > 0 {
+			if keys := w.missingAssigned(s, group); len(keys) > 0 {
 				label = "the template did not set the label " + count.List(keys, maxNamed) + ", so check the operator or user that did; " +
 					"to keep the new labels, write policies for them: "
 			}
@@ -96,13 +96,13 @@ func (w *Watcher) alertOf(ctx context.Context, s *state.State, e episode, group 
 	return a
 }
 
-// missingAssigned returns the keys of the labels that some pods have lost, and that did not come from their templates.
-func (w *Watcher) missingAssigned(group []finding) (keys []string) {
+// missingAssigned returns the keys of the labels without which some pods have lost a policy, and which their templates did not set.
+func (w *Watcher) missingAssigned(s *state.State, group []finding) (keys []string) {
 	for _, f := range group {
 		r := w.records[f.subject]
 		for x := range f.lostBy {
-			for key, value := range r.Labels {
-				if x.Labels[key] != value && slices.Contains(r.Origin.Assigned, key) {
+			for _, key := range selectedKeys(s.Policies.Set, []*identity.Workload{r.labeled(x)}) {
+				if value, had := r.Labels[key]; had && x.Labels[key] != value && slices.Contains(r.Origin.Assigned, key) {
 					keys = append(keys, key)
 				}
 			}
@@ -151,7 +151,7 @@ func (w *Watcher) describeLoss(s *state.State, words directory.Words, group []fi
 		if f.lost&^f.now.written != 0 {
 			policies = append(policies, w.lostProviders(s, f)...)
 		}
-		if len(f.lostBy) < len(f.workloads) && f.now.mode == policy.Enforce {
+		if f.now.mode == policy.Enforce && slices.ContainsFunc(f.present, func(x *identity.Workload) bool { return f.lostBy[x] == 0 }) {
 			partly = append(partly, f)
 		}
 	}
@@ -229,7 +229,12 @@ func (w *Watcher) mismatches(s *state.State, group []finding) (list []string) {
 		if f.lost&^f.now.written == 0 && !(relabeler{w, s}).wouldBlock(f) {
 			continue
 		}
-		r := w.records[f.subject]
+
+		// The policy of an absent group selects no present pod. That matters only if one of those has new labels.
+		r, expected := w.records[f.subject], f.workloads
+		if slices.ContainsFunc(f.present, func(x *identity.Workload) bool { return len(r.groupsOf(x)) == 0 }) {
+			expected = f.present
+		}
 		for _, name := range r.Policies {
 			p := byName[name]
 			isSelected := func(x *identity.Workload) bool { return slices.Contains(s.Policies.Set.Applying(x), p) }
@@ -238,7 +243,7 @@ func (w *Watcher) mismatches(s *state.State, group []finding) (list []string) {
 			isLeftOut := func(x *identity.Workload) bool {
 				return !isSelected(x) && len(r.groupsOf(x)) == 0 && (len(r.Labels) == 0 || isSelected(r.labeled(x)))
 			}
-			if p != nil && (slices.ContainsFunc(f.workloads, isLeftOut) || !slices.ContainsFunc(f.workloads, isSelected)) {
+			if p != nil && (slices.ContainsFunc(f.workloads, isLeftOut) || !slices.ContainsFunc(expected, isSelected)) {
 				list = append(list, fmt.Sprintf("%s (%s)", name, metav1.FormatLabelSelector(&p.Spec.PodSelector)))
 			}
 		}

@@ -19,6 +19,7 @@ const maxCauses = 8
 // lapse is a difference from a record that may need an alert.
 type lapse struct {
 	since  time.Time // when its subject was first seen to run with it; zero while that does not run
+	hasRun bool      // it has been seen to run with it at any time
 	causes []cause   // oldest first
 
 	enforced   []enforcement // before each cause that took active parts; oldest first

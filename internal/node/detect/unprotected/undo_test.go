@@ -331,6 +331,24 @@ func TestAlertWaitsForServicesThatStartLater(t *testing.T) {
 	}
 }
 
+func TestShortJobDoesNotHideALongerOne(t *testing.T) {
+	r := newCluster(t)
+	r.end("shop/db shop/web")
+	r.label("shop", nil)
+	r.expect()
+	for range 2 { // the first run of the shorter one still prolongs the wait
+		r.run("shop/db")
+		r.pass(10 * time.Second)
+		r.run("shop/web")
+		r.pass(10 * time.Second)
+		r.end("shop/web")
+		r.pass(5 * time.Second)
+		r.end("shop/db")
+		r.pass(time.Minute)
+	}
+	r.expect("shop/db lost")
+}
+
 func TestFurtherEditsDelayAnAlertByLessThanAMinute(t *testing.T) {
 	r := newCluster(t)
 	r.label("shop", nil)
