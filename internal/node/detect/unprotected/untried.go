@@ -99,17 +99,18 @@ func (e enforcement) commandedVersions(commands []*policyhistory.Entry, namespac
 	return texts
 }
 
-// dropRewritten removes the versions of policies whose latest edit is that of another tool. It may have repeated the edit of a
-// command that was reverted since. The changes are sorted newest first.
-func dropRewritten(texts map[api.PolicyName]string, changes []attributed) {
-	isCommanded := map[api.PolicyName]bool{}
+// dropRepeated removes the versions that commands have written before the policies of the enforcement. That is so if another tool
+// has since edited the enforced version, which may have repeated the command. The changes are sorted newest first.
+func (e enforcement) dropRepeated(texts map[api.PolicyName]string, changes []attributed) {
+	hasLaterCommand := map[api.PolicyName]bool{}
 	for _, c := range changes {
-		for _, e := range c.byCommands.policies {
-			isCommanded[e.PolicyName] = true
+		for _, edit := range c.byCommands.policies {
+			hasLaterCommand[edit.PolicyName] = true
 		}
-		for _, e := range c.byTools.policies {
-			if !isCommanded[e.PolicyName] {
-				delete(texts, e.PolicyName)
+		for _, edit := range c.byTools.policies {
+			_, isCommanded := texts[edit.PolicyName]
+			if isCommanded && !hasLaterCommand[edit.PolicyName] && policyhistory.SameVersion(edit.Before, textIn(e.set, edit.PolicyName)) {
+				delete(texts, edit.PolicyName)
 			}
 		}
 	}
@@ -145,7 +146,7 @@ func (w *Watcher) readCommands(ctx context.Context, read journals, sub subject, 
 		if current.commanded[key] == nil {
 			texts := e.commandedVersions(w.commandsIn(ctx, read, sub.Namespace), sub.Namespace)
 			if len(texts) > 0 {
-				dropRewritten(texts, w.changesIn(ctx, read, sub.Namespace))
+				e.dropRepeated(texts, w.changesIn(ctx, read, sub.Namespace))
 			}
 			current.commanded[key] = texts
 		}

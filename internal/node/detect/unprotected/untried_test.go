@@ -122,6 +122,10 @@ func TestAdviceEnforcesNoUntriedRules(t *testing.T) {
 			r.object("shop/allow", "")
 			r.label("shop", alert)
 		}, tryFirst},
+		"a tool deletes the isolation that a command has just written": {func(r *rig) {
+			r.command("shop/out", closeOut)
+			r.objects(map[string]string{"shop/out": "", "shop/closed": ""})
+		}, "restore it: bulkhead undo 3;"},
 		"a tool repeats a recent command": {func(r *rig) {
 			r.command("shop/allow", "")
 			r.object("shop/allow", allowAPI)
