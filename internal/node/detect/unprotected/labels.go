@@ -124,14 +124,16 @@ func (r record) labeled(x *identity.Workload) *identity.Workload {
 	return &then
 }
 
-// readOrigins reads the controllers of the protected services whose labels or owners have changed.
+// readOrigins reads the controllers of the protected services whose labels or owners have changed. A template says
+// nothing about the recorded labels once a pod has lost one.
 func (w *Watcher) readOrigins(ctx context.Context, s *state.State, running members) {
 	ctx, cancel := context.WithTimeout(ctx, journalWait)
 	defer cancel()
 	began := w.env.Now()
 	for sub, workloads := range running {
 		r := w.records[sub]
-		if r.Origin.IsRead || len(r.Owners) == 0 || w.lapses[sub] != nil {
+		isRelabeled := func(x *identity.Workload) bool { return !labels.SelectorFromSet(labels.Set(r.Labels)).Matches(labels.Set(x.Labels)) }
+		if r.Origin.IsRead || len(r.Owners) == 0 || slices.ContainsFunc(workloads, isRelabeled) {
 			continue
 		}
 		if ctx.Err() != nil || w.env.Now().Sub(began) > templateWait {

@@ -380,6 +380,16 @@ func TestAlertBlamesNoLabelThatNoPolicySelects(t *testing.T) {
 	r.expect("restore the labels or the selectors in their source")
 }
 
+// The daemon is still waiting for the entry of a command when it first sees the pods with their present labels.
+func TestTemplateIsReadDuringAnotherLoss(t *testing.T) {
+	r := newDeployment(t)
+	r.rollOut(identity.Labels{"version": "2"})
+	r.object("shop/more", "podSelector: {matchLabels: {app: db}}, policyTypes: [Egress]")
+	r.command("shop/more", "")
+	r.rollOut(identity.Labels{"app": "redis"})
+	r.expect("patch deployment")
+}
+
 func TestTemplateIsRestoredBesideAPodThatWasFixedByHand(t *testing.T) {
 	r := newDeployment(t)
 	r.rollOut(identity.Labels{"app": "redis"})
