@@ -14,6 +14,9 @@ func init() {
 	// Another tool removes a part of a project's protection in Kubernetes, and the user follows the alert.
 	actions["lose"] = &action{name: "lose", args: "PROJECT label|annotation|policy|namespace|pod-label|commit|wide-rule", take: (*player).lose}
 
+	// A project gets the object of its first Deployment, which the pods of a story otherwise lack.
+	actions["create-deployment"] = &action{name: "create-deployment", args: "PROJECT", take: (*player).createDeployment}
+
 	// Another tool lowers the mode, and narrows the policies too.
 	actions["lose-narrowed"] = &action{name: "lose-narrowed", args: "PROJECT", take: (*player).loseNarrowed}
 
@@ -85,7 +88,10 @@ func (p *player) lose(args []string) {
 		return
 	}
 	if args[1] == "pod-label" {
-		c.labelFirstDeployment(args[0], "") // the daemon has to see the template while the service is protected
+		// A real Deployment precedes its pods. The daemon reads a later one only after it has recognized the recent commands.
+		if c.createFirstDeployment(args[0]) {
+			time.Sleep(unprotectedDelay)
+		}
 		time.Sleep(newServiceDelay)
 	}
 
@@ -241,13 +247,33 @@ func (c *cluster) editRules(project string, edit func(peers string, rules []any)
 	}
 }
 
+func (p *player) createDeployment(args []string) {
+	if c, isCluster := p.engine.(*cluster); isCluster {
+		c.createFirstDeployment(args[0])
+	}
+}
+
+// createFirstDeployment reports whether the first Deployment of a project had no object yet.
+func (c *cluster) createFirstDeployment(project string) (isNew bool) {
+	s := c.firstDeployment(project)
+	isNew = s != nil && !slices.ContainsFunc(c.api.list("apps/v1", "Deployment"), func(o object) bool {
+		return metadataOf(o)["namespace"] == project && metadataOf(o)["name"] == s.name
+	})
+	c.labelFirstDeployment(project, "")
+	return isNew
+}
+
+func (c *cluster) firstDeployment(project string) *service {
+	return find(c.w.running(), func(s *service) bool { return s.project == project && !s.job && !s.stateful })
+}
+
 // labelFirstDeployment rolls out the first Deployment of a project with a suffix to its label app, which policies select.
 func (c *cluster) labelFirstDeployment(project, suffix string) {
-	s := find(c.w.running(), func(s *service) bool { return s.project == project && !s.job && !s.stateful })
+	s := c.firstDeployment(project)
 	if s == nil {
 		return
 	}
-	o := deploymentOf(s)
+	o := deploymentOf(s) // its version is a new label, which makes the daemon read the template
 	o["spec"] = object{
 		"selector": object{"matchLabels": object{"tier": s.tier}},
 		"template": object{

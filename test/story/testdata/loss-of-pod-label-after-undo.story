@@ -4,6 +4,7 @@ platform kubernetes
 deploy shop/web tier=front
 deploy shop/db tier=data
 calls shop/web shop/db 5432
+create-deployment shop
 traffic
 finish shop keep
 bulkhead protect --accept traffic,start,job --lookups -n shop --yes
