@@ -132,7 +132,9 @@ func (w *Watcher) readOrigins(ctx context.Context, s *state.State, running membe
 	began := w.env.Now()
 	for sub, workloads := range running {
 		r := w.records[sub]
-		isRelabeled := func(x *identity.Workload) bool { return !labels.SelectorFromSet(labels.Set(r.Labels)).Matches(labels.Set(x.Labels)) }
+		isRelabeled := func(x *identity.Workload) bool {
+			return !labels.SelectorFromSet(labels.Set(r.Labels)).Matches(labels.Set(x.Labels))
+		}
 		if r.Origin.IsRead || len(r.Owners) == 0 || slices.ContainsFunc(workloads, isRelabeled) {
 			continue
 		}
