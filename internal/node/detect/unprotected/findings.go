@@ -82,40 +82,21 @@ func (w *Watcher) compare(s *state.State, sub subject, running members) finding 
 func (w *Watcher) findings(ctx context.Context, s *state.State, running members) (found []finding, waiting bool) {
 	ctx, cancel := context.WithTimeout(ctx, journalWait)
 	defer cancel()
-	read, now := journals{}, w.env.Now()
-	current := newComparison(s.View, s.Policies.Set)
-	renames := map[identity.Service]*state.Rename{}
-	for _, r := range s.Renames(now) {
-		for _, service := range r.Services {
-			renames[service] = &r
-		}
-	}
+	read, current := journals{}, newComparison(s.View, s.Policies.Set)
 
-	for sub, r := range w.records {
-		if !w.isExamined(ctx, s, sub, running) {
-			if l := w.lapses[sub]; l != nil {
-				l.pause(now)
-			}
-			continue
-		}
-
-		f, isDue := w.compare(s, sub, running), true
-		switch {
-		case f.lost != 0:
-			f.kind = kindLost
+	// All differences are noted before any is judged, because one that is new prolongs the wait for the others.
+	for _, f := range w.differences(ctx, s, running) {
+		isDue := true
+		switch f.kind {
+		case kindLost:
 			isDue = w.examineLoss(ctx, s, running, read, &f, current)
-		case renames[sub.Service] != nil && sub.quarantine == "" && !r.Accepted:
-			f.kind, f.rename = kindRenamed, renames[sub.Service]
-		case r.Stray && !isDecided(s, sub.Service):
-			f.kind = kindNew
+		case kindNew:
 			isDue = w.hasLasted(f)
-		default:
-			continue
 		}
 
 		waiting = waiting || !isDue
 		if isDue && (f.kind != kindLost || f.lost != 0) {
-			f.scope = scopeOf(s, sub)
+			f.scope = scopeOf(s, f.subject)
 			found = append(found, f)
 		}
 	}
@@ -126,6 +107,41 @@ func (w *Watcher) findings(ctx context.Context, s *state.State, running members)
 	})
 	slices.SortFunc(found, func(a, b finding) int { return compareSubjects(a.subject, b.subject) })
 	return found, waiting
+}
+
+// differences returns the subjects that differ from their records, and notes in their lapses since when.
+func (w *Watcher) differences(ctx context.Context, s *state.State, running members) (list []finding) {
+	renames := map[identity.Service]*state.Rename{}
+	for _, r := range s.Renames(w.checked) {
+		for _, service := range r.Services {
+			renames[service] = &r
+		}
+	}
+
+	for sub, r := range w.records {
+		if !w.isExamined(ctx, s, sub, running) {
+			if l := w.lapses[sub]; l != nil {
+				l.pause(w.checked)
+			}
+			continue
+		}
+
+		f := w.compare(s, sub, running)
+		switch {
+		case f.lost != 0:
+			f.kind = kindLost
+			w.beginWait(sub)
+		case renames[sub.Service] != nil && sub.quarantine == "" && !r.Accepted:
+			f.kind, f.rename = kindRenamed, renames[sub.Service]
+		case r.Stray && !isDecided(s, sub.Service):
+			f.kind = kindNew
+			w.beginWait(sub)
+		default:
+			continue
+		}
+		list = append(list, f)
+	}
+	return list
 }
 
 // isExamined reports whether a subject can have a finding. An alert about a loss stays open while its subject is stopped, because
@@ -182,22 +198,28 @@ func isDecided(s *state.State, service identity.Service) bool {
 	return mode.Mode != policy.Enforce && mode.Source >= state.FromAnnotation && mode.Source != state.FromAll
 }
 
-// hasLasted reports whether a finding is due. One with a cause also waits for a pause in the causes of all subjects. The edits
-// of one tool are then reported together, and a command that began the difference does not shorten the wait for them.
-func (w *Watcher) hasLasted(f finding) bool {
-	l, now := w.lapseOf(f.subject), w.env.Now()
+// beginWait notes that a subject runs with a difference.
+func (w *Watcher) beginWait(sub subject) {
+	l := w.lapseOf(sub)
 	if l.since.IsZero() {
-		l.since = now
+		l.since = w.checked
 		if len(l.causes) > 0 && !l.hasRun { // its pods have started after the loss, as those of other services may
-			w.lastCause = now
+			w.lastCause = w.checked
 		}
 	}
 	l.hasRun = true
-	wait := settleTime
-	if len(l.causes) > 0 && now.Sub(w.lastCause) < settleTime {
+}
+
+// hasLasted reports whether a finding is due. One with a cause also waits for a pause in the causes of all subjects. The edits
+// of one tool are then reported together, and a command that began the difference does not shorten the wait for them.
+//
+// It uses the beginning of the check. With the clock, the wait could end between two services of one loss.
+func (w *Watcher) hasLasted(f finding) bool {
+	l, wait := w.lapseOf(f.subject), settleTime
+	if len(l.causes) > 0 && w.checked.Sub(w.lastCause) < settleTime {
 		wait = maxSettleTime
 	}
-	return w.records[f.subject].Alert.Kind == f.kind || now.Sub(l.since) >= wait
+	return w.records[f.subject].Alert.Kind == f.kind || w.checked.Sub(l.since) >= wait
 }
 
 // declared returns the parts that commands have taken without a change that this daemon has seen them make.

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/bulkhead-firewall/bulkhead/alert"
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/policyhistory"
@@ -310,6 +311,45 @@ func TestAlertWaitsForTheLastEdit(t *testing.T) {
 				t.Errorf("got %+v first, want %q with %q", first, last.Reason, last.Advice)
 			}
 		})
+	}
+}
+
+// A check takes time, and the end of the wait may fall between two of its services.
+func TestWaitEndsDuringACheck(t *testing.T) {
+	r := newCluster(t)
+	for early := range 40 {
+		r.label("shop", nil)
+		r.now = r.now.Add(15*time.Second - time.Duration(early)*time.Millisecond)
+		r.drift = time.Millisecond
+		r.watcher.Check(t.Context())
+		r.drift = 0
+		for _, a := range r.alerts {
+			if !strings.HasPrefix(a.Reason, "shop/db, shop/web lost") {
+				t.Fatalf("a check that begins %d ms early reports %q, want both services or none", early, a.Reason)
+			}
+		}
+		r.label("shop", enforce)
+		r.expect()
+	}
+}
+
+// The order in which a check examines the services must not decide which of them the alert names.
+func TestServiceStartsWhenTheWaitEnds(t *testing.T) {
+	r := newCluster(t)
+	r.run("shop/api shop/cart shop/mail")
+	r.expect()
+	for range 10 {
+		r.end("shop/web")
+		r.label("shop", nil)
+		r.pass(15 * time.Second)
+		r.run("shop/web")
+		r.pass(5 * time.Second)
+		if i := slices.IndexFunc(r.alerts, func(a alert.Alert) bool { return a.Details.Acked.IsZero() }); i >= 0 {
+			t.Fatalf("got %q, want a wait for shop/web", r.alerts[i].Reason)
+		}
+		r.expect("shop/api, shop/cart, shop/db, shop/mail, shop/web lost")
+		r.label("shop", enforce)
+		r.expect()
 	}
 }
 

@@ -43,6 +43,7 @@ type rig struct {
 	watcher *unprotected.Watcher
 	health  *health.Status
 	now     time.Time
+	drift   time.Duration // passes each time that the Watcher reads the clock
 	alerts  []alert.Alert
 	journal []policyhistory.Entry
 	changes []api.ObjectChange // newest first
@@ -98,7 +99,7 @@ func inKubernetes(r *rig) { r.cfg.Kubernetes = &config.Kubernetes{} }
 func (r *rig) start() {
 	hub := fanout.New(r.cfg.Node, nil)
 	hub.Connect(r)
-	e := env.Env{Config: &r.cfg, Log: slog.New(slog.DiscardHandler), Now: func() time.Time { return r.now }, Store: r.Store, Index: r.Index, Alerts: r, Hub: hub}
+	e := env.Env{Config: &r.cfg, Log: slog.New(slog.DiscardHandler), Now: r.readClock, Store: r.Store, Index: r.Index, Alerts: r, Hub: hub}
 	r.health = health.New(e.Log)
 	e.Health = r.health
 	if r.cfg.Cluster != nil {
@@ -115,6 +116,13 @@ func (r *rig) start() {
 		Terminating:  func(w *identity.Workload) bool { return w.Namespace == r.deleted },
 	})
 	r.watcher.Restore()
+}
+
+func (r *rig) readClock() time.Time {
+	if r.drift != 0 { // otherwise several goroutines may call it
+		r.now = r.now.Add(r.drift)
+	}
+	return r.now
 }
 
 func (r *rig) readControllers(context.Context, string) ([]state.Controller, error) {
