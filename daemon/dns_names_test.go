@@ -244,8 +244,6 @@ func TestNames(t *testing.T) {
 	})
 }
 
-// TestNameOfAllowedAddress verifies that a denied name that leads to an allowed address is offered in review, and is not
-// generated.
 // Only the client's node knows which names lead to an address.
 func TestExplainNamedAddressOnAnotherNode(t *testing.T) {
 	t.Parallel()
@@ -267,6 +265,37 @@ func TestExplainNamedAddressOnAnotherNode(t *testing.T) {
 	}
 }
 
+// The replica on a dead node knows no name, which must not make the calls of the others appear denied.
+func TestExplainNamedAddressBesideDeadNode(t *testing.T) {
+	t.Parallel()
+	l := newClusterLab(t, 3)
+	a, b, dead := l.start(0), l.start(1), l.start(2)
+	o := newOutside(b.n, map[string]string{"api.example.com": "203.0.113.10"})
+	web := o.client(b, "web-1")
+	dead.add(dead.n.pod("web-2"))
+	b.do(api.ApplyRequest{Files: []api.File{webByName}, Mode: "enforce", Wait: "1m"})
+	a.knows("web-1")
+	a.knows("web-2")
+	b.knows("web-2")
+	b.n.must(o.lookUp(web, "api.example.com"))
+
+	explain := func(server, want, note string) {
+		t.Helper()
+		for _, d := range []*process{a, b} {
+			x, err := d.client.Explain(ctx, api.ExplainRequest{Client: "shop/web", Server: server, Protocol: "TCP", Port: 8080})
+			if err != nil || x.Policy != want || !strings.Contains(strings.Join(x.Notes, "\n"), note) {
+				t.Errorf("%s on %s: got %q with %q, %v; want %s with %q", server, d.n.name, x.Policy, x.Notes, err, want, note)
+			}
+		}
+	}
+	explain("203.0.113.10", "deny", "1 of 2 pairs of workloads are denied")
+	dead.kill()
+	explain("203.0.113.10", "allow", "shop/web-2 is assumed to know 203.0.113.10 under the names of the other replicas")
+	explain("203.0.113.11", "deny", "")
+}
+
+// TestNameOfAllowedAddress verifies that a denied name that leads to an allowed address is offered in review, and is not
+// generated.
 func TestNameOfAllowedAddress(t *testing.T) {
 	t.Parallel()
 	n := newNode(t)

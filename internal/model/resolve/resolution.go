@@ -8,6 +8,7 @@ import (
 // Resolution is what a DNS response has told one workload about an outside host.
 type Resolution struct {
 	Workload string // its ID
+	Name     string // of the workload; empty from a node of an earlier release
 	Asked    string // the name that it looked up: the host, or a name that leads to the host
 	SRV      bool   // an SRV record is on the way, so the host does not get the rules for Asked
 

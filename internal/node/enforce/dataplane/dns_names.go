@@ -56,7 +56,7 @@ func (dp *Manager) Resolutions(service identity.Service, pattern string) (out []
 	for _, w := range dp.all() {
 		if me := w.scope.Identity(); me != nil && me.Service == service {
 			for _, r := range w.names.Resolutions(pattern) {
-				r.Workload = me.ID
+				r.Workload, r.Name = me.ID, me.Name
 				out = append(out, r)
 			}
 		}

@@ -44,7 +44,8 @@ func (q *Service) Explain(ctx context.Context, r api.ExplainRequest) (api.Explan
 	table := q.protectionOf(ctx, view, slices.Concat(ends.clients, ends.servers))
 	state := table.State.At(view)
 	verdict := func(c policy.Connection) policy.Verdict { return state.WithSet(state.Policies.Set).Decide(c).Verdict }
-	c, note, err := explain.StandIn(len(ends.clients), len(ends.servers), q.pairs(ctx, view, ends, r, protocol), verdict)
+	pairs := q.pairs(ctx, view, ends, r, protocol, &x.Notes)
+	c, note, err := explain.StandIn(len(ends.clients), len(ends.servers), pairs, verdict)
 	if err != nil {
 		return x, err
 	}
@@ -121,8 +122,8 @@ func (q *Service) resolveEnds(ctx context.Context, services *directory.Directory
 
 // pairs returns a function that describes the connection from the client with one index to the server with another.
 func (q *Service) pairs(ctx context.Context, view *identity.View, ends callEnds, r api.ExplainRequest,
-	protocol identity.Protocol) func(i, j int) (policy.Connection, error) {
-	remoteNames := q.remoteNames(ctx, view, ends.clients, ends.servers[0])
+	protocol identity.Protocol, notes *[]string) func(i, j int) (policy.Connection, error) {
+	remoteNames := q.remoteNames(ctx, view, ends.clients, ends.servers[0], notes)
 	return func(i, j int) (policy.Connection, error) {
 		port, err := portOf(r, protocol, ends.servers[j])
 		c := q.connection(view, ends.clients[i], ends.servers[j], protocol, port)

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/directory"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/resolve"
 	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
 	"github.com/bulkhead-firewall/bulkhead/policy"
@@ -36,27 +37,36 @@ func (q *Service) resolutions(ctx context.Context, view *identity.View, service 
 		}
 	}
 	if len(others) > 0 && strings.Contains(pattern, ".") {
-		out = append(out, q.remoteResolutions(ctx, view, others, resolutionsRequest{Service: service, Pattern: pattern})...)
+		remote, _ := q.remoteResolutions(ctx, view, others, resolutionsRequest{Service: service, Pattern: pattern})
+		out = append(out, remote...)
 	}
 	return out
 }
 
 // remoteResolutions asks other nodes. Its results name each workload by the ID that it has in the view.
 func (q *Service) remoteResolutions(ctx context.Context, view *identity.View, nodes map[string]bool,
-	request resolutionsRequest) (out []resolve.Resolution) {
+	request resolutionsRequest) (out []resolve.Resolution, answered map[string]bool) {
+	answered = map[string]bool{}
 	q.calls.resolutions.GatherSome(ctx, func(node string) bool { return nodes[node] }, request, func(node string, list []resolve.Resolution) {
+		answered[node] = true
 		for _, r := range list {
 			if w := view.Workload(node + "/" + r.Workload); w != nil { // it is known by gossip
 				r.Workload = w.ID
+			} else if pod := view.Find(request.Service.Namespace, r.Name); pod != nil && pod.Node == node { // by the Kubernetes API
+				r.Workload = pod.ID
 			}
 			out = append(out, r)
 		}
 	})
-	return out
+	return out, answered
 }
 
 // remoteNames returns the names under which the clients on other nodes know an outside server, by the ID of the client.
-func (q *Service) remoteNames(ctx context.Context, view *identity.View, clients []identity.Peer, server identity.Peer) map[string][]string {
+//
+// A client whose node does not answer gets the names of the others, and a note says so. Without any name, the pod of a dead node
+// would make a call that every running pod may make appear denied.
+func (q *Service) remoteNames(ctx context.Context, view *identity.View, clients []identity.Peer, server identity.Peer,
+	notes *[]string) map[string][]string {
 	nodes := map[string]bool{}
 	request := resolutionsRequest{Pattern: policy.EveryName, Addr: server.Addr}
 	for _, c := range clients {
@@ -70,8 +80,33 @@ func (q *Service) remoteNames(ctx context.Context, view *identity.View, clients 
 	}
 
 	names := map[string][]string{}
-	for _, r := range q.remoteResolutions(ctx, view, nodes, request) {
+	list, answered := q.remoteResolutions(ctx, view, nodes, request)
+	for _, r := range list {
 		names[r.Workload] = r.Names
+	}
+
+	var known []string
+	var silent []*identity.Workload
+	for _, c := range clients {
+		switch w := c.Workload; {
+		case w == nil:
+		case view.IsHere(w):
+			known = ordered.Union(known, q.Dataplane.NamesKnown(c, server))
+		case answered[w.Node]:
+			known = ordered.Union(known, names[w.ID])
+		default:
+			silent = append(silent, w)
+		}
+	}
+	if len(known) == 0 {
+		return names
+	}
+
+	for _, w := range silent {
+		if names[w.ID] = known; len(*notes) < maxNotes {
+			*notes = append(*notes, fmt.Sprintf("%s did not answer, so %s is assumed to know %s under the names of the other replicas",
+				w.Node, directory.WorkloadName(w), server.Addr))
+		}
 	}
 	return names
 }
