@@ -6,6 +6,8 @@ import (
 	"slices"
 	"time"
 
+	"k8s.io/apimachinery/pkg/labels"
+
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/naming"
 )
@@ -57,11 +59,7 @@ func templateOf(l identity.Labels) string {
 
 // matches reports whether a pod has the values of the group for some labels.
 func (g group) matches(x *identity.Workload, keys []string) bool {
-	return !slices.ContainsFunc(keys, func(key string) bool {
-		value, has := x.Label(key)
-		own, hasOwn := g.Labels[key]
-		return has != hasOwn || value != own
-	})
+	return !slices.ContainsFunc(keys, differsIn(labels.Set(g.Labels).Lookup, x.Label))
 }
 
 func (g group) contains(x *identity.Workload, selected []string) bool {
@@ -94,11 +92,7 @@ func (g grouping) equal(other grouping) bool {
 
 // selectsAlike reports whether the recorded policies cannot tell two pods apart.
 func (g grouping) selectsAlike(a, b *identity.Workload) bool {
-	return !slices.ContainsFunc(g.Selected, func(key string) bool {
-		x, isInA := a.Label(key)
-		y, isInB := b.Label(key)
-		return isInA != isInB || x != y
-	})
+	return !slices.ContainsFunc(g.Selected, differsIn(a.Label, b.Label))
 }
 
 // divide returns the sets of pods that the recorded policies select alike. An edit takes the same from all pods of a set.

@@ -74,12 +74,20 @@ func (l labeling) relabeled(workloads []*identity.Workload, roles []string) labe
 	return next
 }
 
+// differsIn returns a function that reports whether two sets of labels differ in a key. An empty value differs from none.
+func differsIn(a, b func(key string) (value string, exists bool)) func(key string) bool {
+	return func(key string) bool {
+		x, isInA := a(key)
+		y, isInB := b(key)
+		return isInA != isInB || x != y
+	}
+}
+
 // differingKeys returns the keys in which two sets of labels differ, without those that a controller generates.
 func differingKeys(a, b identity.Labels) (keys []string) {
+	differs := differsIn(labels.Set(a).Lookup, labels.Set(b).Lookup)
 	for key := range labels.Merge(labels.Set(a), labels.Set(b)) {
-		x, isInA := a[key]
-		y, isInB := b[key]
-		if (isInA != isInB || x != y) && !naming.PerWorkload[key] {
+		if differs(key) && !naming.PerWorkload[key] {
 			keys = append(keys, key)
 		}
 	}

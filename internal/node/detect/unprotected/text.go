@@ -13,13 +13,18 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/directory"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
-	"github.com/bulkhead-firewall/bulkhead/internal/text/advice"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/count"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
 // maxNamed limits the names in a sentence, and the services in a command.
 const maxNamed = 20
+
+// culprits describes the policies that still exist, and that cause a loss.
+type culprits struct {
+	mismatches []string // they no longer select their services
+	opening    []string // they have a wide rule
+}
 
 // alertOf returns the alert about the findings of an episode.
 func (w *Watcher) alertOf(ctx context.Context, s *state.State, e episode, group []finding) alert.Alert {
@@ -42,83 +47,11 @@ func (w *Watcher) alertOf(ctx context.Context, s *state.State, e episode, group 
 		a.Advice = "protect it: " + suggest(&a, protecting(words, group)) + "; if it is meant to be open, acknowledge this alert"
 	default:
 		a.Details.AddAffected(storedNames(group)...)
-		mismatches, opening := w.mismatches(s, group), openingPolicies(s, group)
-		a.Reason = w.describeLoss(s, words, group, mismatches, opening)
-		all, managed := w.restoring(ctx, s, words, group)
-		list, label := all[:min(len(all), maxNamed)], "restore it: "
-		has := func(p advice.Purpose) bool {
-			return slices.ContainsFunc(list, func(x advice.Advice) bool { return x.Purpose == p })
-		}
-		if has(advice.Relabel) {
-			label = "restore the labels in their source if they were changed there, because Argo CD or Flux would apply them again; " +
-				"to restore them now (a patch of a template replaces its pods): "
-		}
-		if has(advice.Protect) {
-			label = "restore the missing policies from their source, or write new ones: "
-			needsPolicy := func(f finding) bool { return f.lost&^f.now.written != 0 }
-			isUntried := func(f finding) bool { return w.records[f.subject].Untried }
-			if !slices.ContainsFunc(group, needsPolicy) && slices.ContainsFunc(group, isUntried) {
-				label = "the policies may allow less than those that were last enforced, so try them first: "
-				if has(advice.Enforce) {
-					label = "some policies may allow less than those that were last enforced, so try those first, and enforce the others: "
-				}
-			}
-			if len(opening) > 0 {
-				label = "remove that rule in its source, or narrow it to the learned calls: "
-			}
-			if len(mismatches) > 0 {
-				label = "restore the labels or the selectors in their source; to keep the new labels, write policies for them: "
-			}
-			if keys := w.missingAssigned(s, group); len(keys) > 0 {
-				label = "the template did not set the label " + count.List(keys, maxNamed) + ", so check the operator or user that did; " +
-					"to keep the new labels, write policies for them: "
-			}
-		}
-		if len(managed) > 0 {
-			label = count.List(managed, maxNamed) + ", so revert the commit in its source; if no commit caused this, apply the source again; " +
-				"to list the changes: "
-			if len(list) > 1 {
-				label = strings.TrimSuffix(label, ": ") + " and end the other losses: "
-			}
-		}
-		a.Advice = label + suggest(&a, list)
-		if len(list) < len(all) {
-			a.Advice += fmt.Sprintf("; these are the first %d of %d commands, and afterwards this alert lists the next", len(list), len(all))
-		}
-		if has(advice.Relabel) && slices.ContainsFunc(group, relabeler{w, s}.wouldBlock) {
-			a.Advice += "; if the mode does not return with the labels, this alert then suggests the command that sets it"
-		}
-		if has(advice.Enforce) && w.env.Config.Kubernetes != nil {
-			a.Advice += "; if a commit has lowered the mode, revert that commit instead"
-		}
-		a.Advice += "; to accept the new state, acknowledge this alert"
+		by := culprits{mismatches: w.mismatches(s, group), opening: openingPolicies(s, group)}
+		a.Reason = w.describeLoss(s, words, group, by)
+		w.adviseRestoring(ctx, &a, s, group, by)
 	}
 	return a
-}
-
-// missingAssigned returns the keys of the labels without which some pods have lost a policy, and which their templates did not set.
-func (w *Watcher) missingAssigned(s *state.State, group []finding) (keys []string) {
-	for _, f := range group {
-		r := w.records[f.subject]
-		for x := range f.lostBy {
-			for _, key := range selectedKeys(s.Policies.Set, []*identity.Workload{r.labeled(x)}) {
-				if value, had := r.Labels[key]; had && x.Labels[key] != value && slices.Contains(r.Origin.Assigned, key) {
-					keys = append(keys, key)
-				}
-			}
-		}
-	}
-	return ordered.Union(keys)
-}
-
-// suggest adds commands that are to be run in order to an alert, and returns them as one line.
-func suggest(a *alert.Alert, list []advice.Advice) string {
-	a.Details.Advice = list
-	var lines []string
-	for _, x := range list {
-		lines = append(lines, x.Command)
-	}
-	return strings.Join(lines, " && ")
 }
 
 func storedNames(group []finding) (names []string) {
@@ -133,7 +66,7 @@ func namesOf(words directory.Words, group []finding) string {
 }
 
 // describeLoss names what each service has lost, and the causes.
-func (w *Watcher) describeLoss(s *state.State, words directory.Words, group []finding, mismatches, opening []string) string {
+func (w *Watcher) describeLoss(s *state.State, words directory.Words, group []finding, by culprits) string {
 	var kinds, sentences, authors, policies []string
 	var partly []finding
 	byKind := map[string][]finding{}
@@ -165,11 +98,11 @@ func (w *Watcher) describeLoss(s *state.State, words directory.Words, group []fi
 	if len(policies) > 0 {
 		sentences = append(sentences, "that protection came from "+count.List(ordered.Union(policies), maxNamed))
 	}
-	if len(mismatches) > 0 {
-		sentences = append(sentences, "the labels no longer match "+count.List(mismatches, maxNamed))
+	if len(by.mismatches) > 0 {
+		sentences = append(sentences, "the labels no longer match "+count.List(by.mismatches, maxNamed))
 	}
-	if len(opening) > 0 {
-		sentences = append(sentences, "a rule of "+count.List(opening, maxNamed)+" allows all ports for every "+words.Pod()+" or address")
+	if len(by.opening) > 0 {
+		sentences = append(sentences, "a rule of "+count.List(by.opening, maxNamed)+" allows all ports for every "+words.Pod()+" or address")
 	}
 	author := "no command of Bulkhead declared this"
 	if len(authors) > 0 {

@@ -165,27 +165,26 @@ func (w *Watcher) managedCauses(ctx context.Context, l loss) (list []string, nam
 	ctx, cancel := context.WithTimeout(ctx, journalWait)
 	defer cancel()
 
-	// A cause has all edits that arrived together, also those of other teams. Many findings share it, and so its first element.
-	shared := map[*api.PolicyEdit][]api.PolicyEdit{}
-	sharing := map[*api.PolicyEdit]map[string][]*identity.Workload{} // by namespace, and all of them under ""
+	// A cause has all edits that arrived together, also those of other teams. Many findings share it.
+	shared := map[uint64][]api.PolicyEdit{}
+	sharing := map[uint64]map[string][]*identity.Workload{} // by namespace, and all of them under ""
 	for _, f := range slices.DeleteFunc(slices.Clone(l.findings), func(f finding) bool { return !l.needsUndo(f) }) {
 		for _, c := range f.causes {
 			if len(c.policies) == 0 {
 				continue
 			}
-			first := &c.policies[0]
-			if sharing[first] == nil {
-				shared[first], sharing[first] = c.policies, map[string][]*identity.Workload{}
+			if sharing[c.serial] == nil {
+				shared[c.serial], sharing[c.serial] = c.policies, map[string][]*identity.Workload{}
 			}
 			for _, namespace := range []string{f.Namespace, ""} {
-				sharing[first][namespace] = append(sharing[first][namespace], f.lacking()...)
+				sharing[c.serial][namespace] = append(sharing[c.serial][namespace], f.lacking()...)
 			}
 		}
 	}
 	affected := map[api.PolicyEdit][]*identity.Workload{}
-	for first, list := range shared {
+	for serial, list := range shared {
 		for _, e := range list {
-			affected[e] = append(affected[e], sharing[first][e.Namespace]...)
+			affected[e] = append(affected[e], sharing[serial][e.Namespace]...)
 		}
 	}
 

@@ -9,7 +9,7 @@
 //   - groups.go decides what is expected of each pod of a service whose pods differ, and regroup.go updates that;
 //   - journal.go recognizes the commands of the kubectl plugin, which reach a daemon like the writes of any other tool;
 //   - findings.go decides which differences are reported, episodes.go groups them into alerts, and text.go words those;
-//   - remedies.go chooses the commands that an alert suggests;
+//   - remedies.go chooses the commands that an alert suggests, and remedies_text.go explains them;
 //   - undo.go finds the changes whose undo restores a loss, and rewind.go decides whether they can still be undone;
 //   - untried.go keeps the advice from enforcing policies that were edited with the loss, or after it, and
 //     comparison.go compares them;
@@ -57,6 +57,7 @@ type Watcher struct {
 	mu     sync.Mutex
 	queue  []change
 	queued chan struct{} // size 1
+	serial uint64        // of the last change
 
 	// The remaining fields belong to Check.
 	owner   string // the node whose workloads it watches; empty for all
@@ -109,11 +110,12 @@ type change struct {
 
 // cause describes a change that no command is known to have made.
 type cause struct {
-	at    time.Time
-	who   string
-	taken parts                // from the subject of a lapse
-	from  []*identity.Workload // of that subject, with the labels that they had then
-	edits                      // empty outside the Kubernetes API
+	serial uint64 // identifies the change
+	at     time.Time
+	who    string
+	taken  parts                // from the subject of a lapse
+	from   []*identity.Workload // of that subject, with the labels that they had then
+	edits                       // empty outside the Kubernetes API
 }
 
 // New creates the Watcher. Call Connect before using it.
@@ -187,6 +189,8 @@ func (w *Watcher) enqueue(c change, why cause) {
 	c.cause, c.at = why, w.env.Now()
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	w.serial++
+	c.serial = w.serial
 	if last := len(w.queue) - 1; last+1 == maxQueued {
 		c.before, c.namespaces, c.edits = w.queue[last].before, nil, edits{}
 		c.declared = c.declared || w.queue[last].declared
