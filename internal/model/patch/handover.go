@@ -54,6 +54,7 @@ func (b *Builder) handOver(h *permit.Handover, selects func(identity.Service) bo
 
 	for _, e := range edges {
 		needsDecision := false
+		worst := map[identity.Service]int{} // both ends may be of one service
 		for _, d := range []policy.Direction{policy.Egress, policy.Ingress} {
 			end := e.Client
 			if d == policy.Ingress {
@@ -63,13 +64,14 @@ func (b *Builder) handOver(h *permit.Handover, selects func(identity.Service) bo
 				continue
 			}
 
-			worst := 0
 			for _, c := range connectionsOf(b.Writer.View, e, d) {
-				worst = max(worst, slices.Index(ruleOrder, h.Keep(c, d)))
+				worst[end.Service] = max(worst[end.Service], slices.Index(ruleOrder, h.Keep(c, d)))
 				needsDecision = needsDecision || h.Leaving && b.passesByMode(c) && h.Denies(c, d)
 			}
-			if worst > 0 {
-				out = append(out, api.StrandedCall{Connection: NameOf(e.Key), Service: end.Service.String(), Rule: ruleOrder[worst]})
+		}
+		for _, s := range slices.Compact([]identity.Service{e.Client.Service, e.Server.Service}) {
+			if worst[s] > 0 {
+				out = append(out, api.StrandedCall{Connection: NameOf(e.Key), Service: s.String(), Rule: ruleOrder[worst[s]]})
 			}
 		}
 		if needsDecision {

@@ -282,6 +282,19 @@ func TestHandoverWritesMissingPolicies(t *testing.T) {
 	}
 }
 
+func TestHandoverListsACallWithinAServiceOnce(t *testing.T) {
+	replication := learned(podEnd("db"), podEnd("db"), identity.TCP, 5432)
+	replication.Clients.Items = []flow.Seen[flow.Member]{{What: flow.Member{Name: "db-2"}}}
+	replication.Servers.Items = []flow.Seen[flow.Member]{{What: flow.Member{Name: "db-1"}}}
+	rules := db + bothTypes + ", ingress: [{from: [{" + db + "}]}], egress: [{to: [{" + db + "}]}]"
+	s := inCluster(t, []flow.Edge{replication}, portable("emptied", "podSelector: {}"+bothTypes), native("db", rules))
+	p, after := patchOf(t, s, api.PatchRequest{Handover: "shop", Kubernetes: true})
+	if got, want := strandedText(p.Stranded), "db>db:5432@db=exact"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+	wantAlone(t, after, policy.Allow, replication)
+}
+
 func TestHandoverSelectsAServiceWhoseLabelHasChanged(t *testing.T) {
 	const exact, stranded = "web>db:5432@db=exact web>db:5432@web=exact", "web>db:5432@db=wider web>db:5432@web=none"
 	for _, tt := range []struct{ service, app, want string }{ // of a further pod
