@@ -314,6 +314,23 @@ func TestAlertWaitsForTheLastEdit(t *testing.T) {
 	}
 }
 
+func TestAdviceExplainsUndoBesideProtect(t *testing.T) {
+	r := newRig(t, inKubernetes)
+	r.run("shop/db shop/web")
+	r.object("shop/db", "podSelector: {matchLabels: {app: db}}, policyTypes: [Ingress]")
+	r.object("shop/web", "podSelector: {matchLabels: {app: web}}, policyTypes: [Ingress]")
+	r.label("shop", enforce)
+	r.expect()
+
+	r.end("shop/db")
+	r.object("shop/db", "")
+	r.stop()
+	r.start()
+	r.run("shop/db")
+	r.object("shop/web", "")
+	r.expect("undo restores only some of these services; for the others, restore the missing policies", "bulkhead undo 3 && bulkhead protect shop/db;")
+}
+
 // A check takes time, and the end of the wait may fall between two of its services.
 func TestWaitEndsDuringACheck(t *testing.T) {
 	r := newCluster(t)
