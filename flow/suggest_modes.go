@@ -48,10 +48,9 @@ func joinKeepingModes(list []Suggestion, active *policy.Set, v *identity.View) [
 	return out
 }
 
-// maySelect reports whether an active policy selects a workload of a service, or the service is unknown. The policy's name
-// does not show that, because the service may have other labels by now.
+// maySelect reports whether an active policy selects a workload of a service, or the service has none. The policy's name does
+// not show that, because the service may have other labels by now. Neither does a stand-in, which lacks a label that has changed.
 func maySelect(active *policy.Set, key policy.Key, service identity.Service, v *identity.View) bool {
-	selects, standIn := active.Selector(key), v.StandIn(service)
-	return standIn == nil || selects(standIn) ||
-		slices.ContainsFunc(v.In(service.Namespace), func(w *identity.Workload) bool { return w.Service == service && selects(w) })
+	own := slices.DeleteFunc(slices.Clone(v.In(service.Namespace)), func(w *identity.Workload) bool { return w.Service != service })
+	return len(own) == 0 || slices.ContainsFunc(own, active.Selector(key))
 }

@@ -55,3 +55,15 @@ func TestGeneratedPolicyKeepsModeWhileOneWorkloadHasIt(t *testing.T) {
 		t.Errorf("got mode %s for the workload with the old labels, want enforce", got)
 	}
 }
+
+// The last workload had a wrong label, which is corrected while the service is stopped.
+func TestGeneratedPolicyKeepsModeOfStoppedService(t *testing.T) {
+	s, _ := newRelabeledShop(t)
+	s.Index.Withdraw("replacement", identity.SourceCNI)
+	s.Index.Withdraw("shop/api", identity.SourceCNI)
+	generated, err := s.Query.Generate(t.Context(), api.GenerateRequest{Namespace: "shop"})
+	s.check(err)
+	s.apply("", generated)
+	s.start("shop/api", func(w *identity.Workload) { w.ID = "next" })
+	s.wantMode(policy.Enforce, "shop/api")
+}
