@@ -297,10 +297,14 @@ func TestHandoverListsACallWithinAServiceOnce(t *testing.T) {
 
 func TestHandoverSelectsAServiceWhoseLabelHasChanged(t *testing.T) {
 	const exact, stranded = "web>db:5432@db=exact web>db:5432@web=exact", "web>db:5432@db=wider web>db:5432@web=none"
-	for _, tt := range []struct{ service, app, want string }{ // of a further pod
-		{"cache", "cache", exact},
-		{"cache", "web", stranded},
-		{"web", "web-canary", stranded},
+	for _, tt := range []struct {
+		service, app string // of a further pod
+		last, want   string // last is the label of the current release
+	}{
+		{"cache", "cache", "web", exact},
+		{"cache", "web", "web", stranded},
+		{"web", "web-canary", "web", stranded},
+		{"cache", "cache", "web-v3", stranded},
 	} {
 		ix := identity.NewIndex("n1")
 		run := func(id, service, app string, host int) {
@@ -311,7 +315,7 @@ func TestHandoverSelectsAServiceWhoseLabelHasChanged(t *testing.T) {
 		}
 		run("db-1", "db", "db", 3)
 		run("x-1", tt.service, tt.app, 4)
-		for i, app := range []string{"web", "typo", "web"} {
+		for i, app := range []string{"web", "typo", tt.last} {
 			ix.Withdraw(fmt.Sprint("web-", i-1), identity.SourceInventory)
 			run(fmt.Sprint("web-", i), "web", app, 2)
 		}
@@ -322,7 +326,7 @@ func TestHandoverSelectsAServiceWhoseLabelHasChanged(t *testing.T) {
 		s.State = (&state.State{View: ix.View()}).With(s.State.Policies, s.State.Modes)
 		p, after := patchOf(t, s, api.PatchRequest{Handover: "shop", Kubernetes: true})
 		if got := strandedText(p.Stranded); got != tt.want {
-			t.Errorf("beside a pod of %s with app=%s: got %q, want %q", tt.service, tt.app, got, tt.want)
+			t.Errorf("app=%s beside a pod of %s with app=%s: got %q, want %q", tt.last, tt.service, tt.app, got, tt.want)
 		}
 		if tt.want == exact {
 			wantAlone(t, after, policy.Allow, webToDB)

@@ -144,7 +144,8 @@ func (w *Writer) plainSelector(workload *identity.Workload) (selector metav1.Lab
 		return selector, true
 	}
 
-	// A label whose value has ever changed is in no such selector. If it names the application, its present value serves.
+	// A label whose value has ever changed is in no such selector. If it now has the name of the service, it will keep
+	// that; any other value may be that of one release.
 	order := w.View.LabelOrder
 	if len(order) == 0 {
 		order = identity.DefaultLabelOrder
@@ -155,7 +156,7 @@ func (w *Writer) plainSelector(workload *identity.Workload) (selector metav1.Lab
 		differs := func(x *identity.Workload) bool {
 			return x.Service == workload.Service && x.Labels[key] != workload.Labels[key]
 		}
-		isShared := workload.Labels[key] != "" && !slices.ContainsFunc(w.View.In(workload.Namespace), differs)
+		isShared := workload.Labels[key] == workload.Service.Name && !slices.ContainsFunc(w.View.In(workload.Namespace), differs)
 		if isShared && !w.selectsOthers(&p, workload) {
 			return p.Spec.PodSelector, true
 		}
