@@ -44,6 +44,8 @@ type finding struct {
 	causes []cause
 	began  time.Time
 
+	isBystander bool // no alert is being made for it; see bystanders.go
+
 	rename *state.Rename // for kindRenamed
 }
 
@@ -160,7 +162,7 @@ func (w *Watcher) examineLoss(ctx context.Context, s *state.State, running membe
 	}
 
 	// Accepting one command puts all of them in the past, also those that have taken something from absent pods.
-	r := w.records[f.subject]
+	l, r := w.lapseOf(f.subject), w.records[f.subject]
 	lowered := r
 	var deleted []string
 	for _, pods := range r.divide(f.workloads) {
@@ -175,10 +177,12 @@ func (w *Watcher) examineLoss(ctx context.Context, s *state.State, running membe
 		w.accept(f.subject, lowered, deleted...)
 		*f = w.compare(s, f.subject, running)
 		f.kind = kindLost
+		if _, causes := l.causesOf(f.lost); len(causes) == 0 { // the cause of the rest may not have been queued yet
+			l.since = w.checked
+		}
 	}
 
 	// The time before the remaining causes does not count, because their command may not be recorded yet.
-	l := w.lapseOf(f.subject)
 	f.began, f.causes = l.causesOf(f.lost)
 	l.since = ordered.Later(l.since, f.began)
 	if f.lost != 0 && !w.hasLasted(*f) {

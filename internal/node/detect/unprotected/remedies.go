@@ -19,6 +19,7 @@ import (
 func (w *Watcher) restoring(ctx context.Context, s *state.State, words directory.Words, group []finding) (list []advice.Advice, managed []string) {
 	isSeen := func(f finding) bool { return w.env.Config.Kubernetes != nil && f.quarantine == "" && len(f.causes) > 0 }
 	seen := slices.DeleteFunc(slices.Clone(group), func(f finding) bool { return !isSeen(f) })
+	seen = append(seen, w.bystanders(ctx, s, seen)...)
 	managed, namespaces := w.managedCauses(ctx, loss{s, seen, w.env.Now()})
 	needsCommit := func(f finding) bool { return namespaces[f.Namespace] || namespaces[""] }
 	list = w.undoing(ctx, loss{s, slices.DeleteFunc(seen, needsCommit), w.env.Now()})

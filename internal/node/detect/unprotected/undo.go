@@ -28,7 +28,8 @@ type loss struct {
 // undoing returns the commands that revert the changes behind a loss. It returns nil unless they restore all of it and revert
 // nothing else. Permissions return before the isolation, so that no call breaks between two commands.
 func (w *Watcher) undoing(ctx context.Context, l loss) []advice.Advice {
-	if len(l.findings) == 0 || len(l.findings) <= maxNamed && !slices.ContainsFunc(l.findings, l.needsUndo) {
+	named := slices.DeleteFunc(slices.Clone(l.findings), func(f finding) bool { return f.isBystander })
+	if len(named) <= maxNamed && !slices.ContainsFunc(named, l.needsUndo) {
 		return nil
 	}
 	began := slices.MinFunc(l.findings, func(a, b finding) int { return a.began.Compare(b.began) }).began
@@ -83,7 +84,8 @@ func (w *Watcher) undoing(ctx context.Context, l loss) []advice.Advice {
 	}
 
 	remains := func(c cause) bool { return !c.overlaps(undone) && !c.overlaps(settled) }
-	if slices.ContainsFunc(l.findings, func(f finding) bool { return !f.isCausedBy(undone) || slices.ContainsFunc(f.causes, remains) }) {
+	if slices.ContainsFunc(named, func(f finding) bool { return !f.isCausedBy(undone) }) ||
+		slices.ContainsFunc(l.findings, func(f finding) bool { return slices.ContainsFunc(f.causes, remains) }) {
 		return nil
 	}
 

@@ -11,6 +11,7 @@
 //   - findings.go decides which differences are reported, episodes.go groups them into alerts, and text.go words those;
 //   - remedies.go chooses the commands that an alert suggests, and remedies_text.go explains them;
 //   - undo.go finds the changes whose undo restores a loss, and rewind.go decides whether they can still be undone;
+//   - bystanders.go finds the services that such an undo concerns too, but that the alert does not name;
 //   - untried.go keeps the advice from enforcing policies that were edited with the loss, or after it, and
 //     comparison.go compares them;
 //   - missed_edits.go detects edits that no daemon has seen;

@@ -1,0 +1,165 @@
+package unprotected_test
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/alert"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/desired"
+)
+
+const (
+	closedShop = "podSelector: {}, policyTypes: [Ingress]"
+	webOnPort  = "podSelector: {matchLabels: {app: web}}, policyTypes: [Ingress], ingress: [{ports: [{port: %d}]}]"
+)
+
+// newClosedShop has a default deny, and a policy that allows a port of shop/web.
+func newClosedShop(t *testing.T) *rig {
+	r := newRig(t, inKubernetes)
+	r.run("shop/db shop/web")
+	r.object("shop/closed", closedShop)
+	r.object("shop/web", fmt.Sprintf(webOnPort, 80))
+	r.object("shop/lookups", "podSelector: {matchLabels: {app: web}}, isolate: false, lookups: {names: [pay.example]}")
+	r.label("shop", enforce)
+	r.expect()
+	return r
+}
+
+// adviceFor returns each advice that an open alert about a service has during a minute.
+func (r *rig) adviceFor(service string) (texts []string) {
+	for range 12 {
+		r.pass(5 * time.Second)
+		for _, a := range r.alerts {
+			if a.Details.Acked.IsZero() && strings.Contains(a.Reason, service) {
+				texts = append(texts, a.Advice)
+			}
+		}
+	}
+	if len(texts) == 0 {
+		r.t.Fatalf("no alert names %s", service)
+	}
+	return slices.Compact(texts)
+}
+
+// The undo of the default deny alone would cut off shop/web.
+func TestUndoRestoresThePermissionsOfUnnamedServices(t *testing.T) {
+	nothing := func(*rig) {}
+	stop := func(r *rig) { r.end("shop/web") }
+	for _, tt := range []struct {
+		name          string
+		before, after func(*rig)
+	}{
+		{"it runs", nothing, nothing},
+		{"it is stopped", stop, nothing},
+		{"it has another alert", func(r *rig) { r.object("shop/lookups", "") }, nothing},
+		{"it restarts during the wait", nothing, func(r *rig) {
+			r.pass(5 * time.Second)
+			r.end("shop/web")
+			r.pass(5 * time.Second)
+			r.run("shop/web")
+		}},
+		{"it is stopped, and an earlier loss has ended meanwhile", func(r *rig) {
+			stop(r)
+			r.label("shop", nil)
+			r.pass(time.Minute)
+			r.label("shop", enforce)
+			r.pass(time.Minute)
+			r.object("shop/web", fmt.Sprintf(webOnPort, 81))
+		}, nothing},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			r := newClosedShop(t)
+			tt.before(r)
+			r.pass(5 * time.Minute)
+			r.object("shop/web", "")
+			first := r.changes[0].Number
+			r.now = r.now.Add(time.Second)
+			r.object("shop/closed", "")
+			tt.after(r)
+
+			want := fmt.Sprintf("bulkhead undo %d && bulkhead undo %d;", first, first+1)
+			for _, text := range r.adviceFor("shop/db") {
+				if !strings.Contains(text, want) {
+					t.Errorf("got %q, want %q in it", text, want)
+				}
+			}
+		})
+	}
+}
+
+func TestUndoOfAModeAndAStoppedService(t *testing.T) {
+	narrowed := fmt.Sprintf(webOnPort, 81)
+	for _, tt := range []struct {
+		name   string
+		happen func(*rig)
+		want   string
+	}{
+		{"another tool narrows its policy", func(r *rig) { r.object("shop/web", narrowed) }, "bulkhead mode shop/db enforce;"},
+		{"a command narrows its policy", func(r *rig) { r.command("shop/web", narrowed) }, "bulkhead undo 2;"},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			r := newClosedShop(t)
+			r.end("shop/web")
+			r.label("shop", nil)
+			r.pass(5 * time.Second)
+			tt.happen(r)
+			r.expect("shop/db lost mode enforce", tt.want)
+		})
+	}
+}
+
+func TestUndoSparesAServiceThatWasDeletedBefore(t *testing.T) {
+	r := newRig(t, inKubernetes)
+	r.run("shop/db shop/web")
+	r.object("shop/db", "podSelector: {matchLabels: {app: db}}, policyTypes: [Ingress]")
+	r.object("shop/web", fmt.Sprintf(webOnPort, 80))
+	r.label("shop", enforce)
+	r.expect()
+
+	r.end("shop/web")
+	r.object("shop/web", "")
+	r.pass(5 * time.Second)
+	r.object("shop/db", "")
+	r.expect("shop/db lost", "restore it: bulkhead undo 3;")
+}
+
+// The alert of the first loss is still open when the second one begins, and a check runs between its deletions.
+func TestRepeatedLossHasOneAlert(t *testing.T) {
+	r := newRig(t, inKubernetes)
+	r.run("shop/db shop/web")
+	specs := map[string]string{"shop/db": "podSelector: {matchLabels: {app: db}}, policyTypes: [Ingress]", "shop/web": fmt.Sprintf(webOnPort, 80)}
+	r.objects(specs)
+	r.label("shop", enforce)
+	r.expect()
+	r.objects(map[string]string{"shop/db": "", "shop/web": ""})
+	r.expect("shop/db, shop/web lost")
+
+	r.objects(specs)
+	r.now = r.now.Add(time.Second)
+	r.object("shop/db", "")
+	r.watcher.Check(t.Context())
+	if i := slices.IndexFunc(r.alerts, func(a alert.Alert) bool { return a.Details.Acked.IsZero() }); i >= 0 {
+		t.Errorf("got %q without a wait", r.alerts[i].Reason)
+	}
+	r.object("shop/web", "")
+	r.expect("shop/db, shop/web lost", "bulkhead undo")
+}
+
+// A check may see an edit in the desired state before the Watcher is told about it.
+func TestCommandDoesNotShortenTheWaitForAnUnqueuedEdit(t *testing.T) {
+	r := newClosedShop(t)
+	r.command("shop/lookups", "")
+	r.pass(10 * time.Second)
+	_, err := r.Desired.Mirror(func(p *desired.Plan) {
+		r.planObject(p, "shop/closed", "")
+		r.planObject(p, "shop/web", "")
+	})
+	r.check(err)
+	if r.pass(5 * time.Second); len(r.alerts) > 0 {
+		t.Errorf("got %q without a wait", r.alerts[0].Reason)
+	}
+	r.expect("shop/db, shop/web lost")
+}
