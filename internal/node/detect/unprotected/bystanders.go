@@ -1,64 +1,85 @@
 package unprotected
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
+	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
+	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
+	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
 // An undo restores a default deny or a mode for every service that it selects, also for those that its alert does not name.
-// These may be stopped, not yet due, or in another alert. Their permissions must return too, or their calls would break.
+// These bystanders may be stopped, not yet due, or in another alert. Their permissions must return too, or their calls would
+// break.
 
-// bystanders returns the losses of other services that share a cause with some findings, or that run and were hit in the same
-// namespace at about that time. Each has only the causes from that time.
-func (w *Watcher) bystanders(ctx context.Context, s *state.State, group []finding) (list []finding) {
-	isNamed := map[subject]bool{}
-	causes := map[uint64]cause{}
-	namespaces := map[string]bool{}
-	for _, f := range group {
-		isNamed[f.subject], namespaces[f.Namespace] = true, true
-		for _, c := range f.causes {
-			causes[c.serial] = c
+// unnamedLosses returns the other services that lack something, wherever the causes of a loss can apply.
+func (w *Watcher) unnamedLosses(l loss) (list []finding) {
+	isNamed, within := map[subject]bool{}, map[string]bool{}
+	var namespaces []string
+	isGlobal := func(c cause) bool {
+		return slices.ContainsFunc(c.policies, func(e api.PolicyEdit) bool { return e.Namespace == "" })
+	}
+	for _, f := range l.findings {
+		if isNamed[f.subject] = true; !within[f.Namespace] {
+			within[f.Namespace], namespaces = true, append(namespaces, f.Namespace)
 		}
 	}
-	isShared := func(c cause) bool {
-		_, found := causes[c.serial]
-		return found
-	}
-	isNear := func(c cause) bool {
-		for _, other := range causes {
-			if other.at.Sub(c.at).Abs() < sameCause {
-				return true
-			}
-		}
-		return false
+	if slices.ContainsFunc(l.findings, func(f finding) bool { return slices.ContainsFunc(f.causes, isGlobal) }) {
+		namespaces = nil
 	}
 
-	var others []subject
-	for sub, l := range w.lapses {
-		if !isNamed[sub] && sub.quarantine == "" && slices.ContainsFunc(l.causes, isNear) {
-			others = append(others, sub)
+	running := w.running(l.state, namespaces)
+	for sub := range w.records {
+		if isNamed[sub] || sub.quarantine != "" || namespaces != nil && !within[sub.Namespace] {
+			continue
 		}
-	}
-	if len(others) == 0 {
-		return nil
-	}
-	slices.SortFunc(others, compareSubjects)
-
-	ctx, cancel := context.WithTimeout(ctx, journalWait)
-	defer cancel()
-	running, read, current := w.running(s, nil), journals{}, newComparison(s.View, s.Policies.Set)
-	for _, sub := range others {
-		f := w.compare(s, sub, running)
-		_, f.causes = w.lapses[sub].causesOf(f.lost)
-		f.causes = slices.DeleteFunc(f.causes, func(c cause) bool { return !isNear(c) })
-		isNeighbor := len(f.causes) > 0 && namespaces[sub.Namespace] && len(running[sub]) > 0
-		if isNeighbor || slices.ContainsFunc(f.causes, isShared) {
-			f.began, f.isBystander = f.causes[0].at, true
-			w.readCommands(ctx, read, sub, current) // no check does so for a stopped service
+		if f := w.compare(l.state, sub, running); f.lost != 0 {
 			list = append(list, f)
 		}
 	}
+	slices.SortFunc(list, func(a, b finding) int { return compareSubjects(a.subject, b.subject) })
 	return list
+}
+
+// bystandersOf returns the unnamed services to which some undos may return protection.
+func (w *Watcher) bystandersOf(ctx context.Context, l loss, undos rewind) []finding {
+	if len(l.unnamed) == 0 {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, journalWait)
+	defer cancel()
+
+	getsMode := map[string]bool{}
+	restored := map[string][]*policy.Set{}
+	for name, isUndone := range undos.undone {
+		switch {
+		case !isUndone:
+		case name.Kind == "":
+			getsMode[name.Namespace] = true
+		default:
+			restored[name.Namespace] = append(restored[name.Namespace], setOf(api.PolicyText{PolicyName: name}, undos.values[name]))
+		}
+	}
+
+	return slices.DeleteFunc(slices.Clone(l.unnamed), func(f finding) bool {
+		regains := getsMode[f.Namespace] && f.now.mode != policy.Enforce ||
+			slices.ContainsFunc(restored[f.Namespace], f.isSelectedIn) || slices.ContainsFunc(restored[""], f.isSelectedIn)
+		return !regains || !slices.ContainsFunc(f.present, state.Runs) && w.isDeleted(ctx, l.state, f.subject)
+	})
+}
+
+// enforcedBefore returns the policies that were enforced until a loss began. They are those of its earliest service, in a
+// namespace if it has one there, because they include what commands have written there.
+func (w *Watcher) enforcedBefore(l loss, namespace string) []enforcement {
+	earliest := slices.MinFunc(l.findings, func(a, b finding) int {
+		return cmp.Or(ordered.CompareBool(a.Namespace != namespace, b.Namespace != namespace), a.began.Compare(b.began))
+	})
+	all := w.lapseOf(earliest.subject).enforced
+	if len(all) > 1 && all[1].isLatest {
+		return all[:2]
+	}
+	return all[:min(len(all), 1)]
 }

@@ -7,7 +7,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/bulkhead-firewall/bulkhead/alert"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/desired"
 )
 
@@ -90,6 +89,57 @@ func TestUndoRestoresThePermissionsOfUnnamedServices(t *testing.T) {
 	}
 }
 
+func TestUndoRestoresPermissionsThatWereDeletedLater(t *testing.T) {
+	for _, stopped := range []string{"", "shop/web"} {
+		for _, delay := range []time.Duration{time.Second, 5 * time.Minute} {
+			r := newClosedShop(t)
+			r.end(stopped)
+			r.object("shop/closed", "")
+			r.pass(delay)
+			r.object("shop/web", "")
+			r.pass(time.Minute)
+			if got := r.adviceFor("shop/db"); len(got) != 1 || !strings.Contains(got[0], "bulkhead undo 3 && bulkhead undo 2;") {
+				t.Errorf("with %q stopped and a delay of %v: got %q, want both undos", stopped, delay, got)
+			}
+		}
+	}
+}
+
+func TestEarlierEditsOfAStoppedServiceDoNotWithholdTheUndo(t *testing.T) {
+	for name, edit := range map[string]func(*rig){
+		"its policy is deleted": func(r *rig) { r.object("shop/web", "") },
+		"its port changes":      func(r *rig) { r.object("shop/web", fmt.Sprintf(webOnPort, 81)) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newClosedShop(t)
+			r.end("shop/web")
+			r.command("shop/lookups", "")
+			edit(r)
+			r.pass(5 * time.Minute)
+			r.object("shop/closed", "")
+			r.expect("shop/db lost", "restore it: bulkhead undo 4;")
+		})
+	}
+}
+
+func TestUndoIncludesAServiceThatIsNotDue(t *testing.T) {
+	r := newRig(t, inKubernetes)
+	r.run("shop/db shop/web")
+	r.object("shop/db", "podSelector: {matchLabels: {app: db}}, policyTypes: [Ingress]")
+	r.object("shop/web", fmt.Sprintf(webOnPort, 80))
+	r.label("shop", enforce)
+	r.expect()
+
+	r.objects(map[string]string{"shop/db": "", "shop/web": ""})
+	r.pass(5 * time.Second)
+	r.end("shop/web")
+	r.pass(5 * time.Second)
+	r.run("shop/web")
+	if got := r.adviceFor("shop/db"); len(got) != 1 || !strings.Contains(got[0], "bulkhead undo 2;") {
+		t.Errorf("got %q, want only the undo", got)
+	}
+}
+
 func TestUndoOfAModeAndAStoppedService(t *testing.T) {
 	narrowed := fmt.Sprintf(webOnPort, 81)
 	for _, tt := range []struct {
@@ -126,26 +176,19 @@ func TestUndoSparesAServiceThatWasDeletedBefore(t *testing.T) {
 	r.expect("shop/db lost", "restore it: bulkhead undo 3;")
 }
 
-// The alert of the first loss is still open when the second one begins, and a check runs between its deletions.
-func TestRepeatedLossHasOneAlert(t *testing.T) {
-	r := newRig(t, inKubernetes)
-	r.run("shop/db shop/web")
-	specs := map[string]string{"shop/db": "podSelector: {matchLabels: {app: db}}, policyTypes: [Ingress]", "shop/web": fmt.Sprintf(webOnPort, 80)}
-	r.objects(specs)
-	r.label("shop", enforce)
-	r.expect()
-	r.objects(map[string]string{"shop/db": "", "shop/web": ""})
+// Two controllers fight over a label.
+func TestShortRecoveriesKeepTheAlert(t *testing.T) {
+	r := newClosedShop(t)
+	r.label("shop", nil)
 	r.expect("shop/db, shop/web lost")
-
-	r.objects(specs)
-	r.now = r.now.Add(time.Second)
-	r.object("shop/db", "")
-	r.watcher.Check(t.Context())
-	if i := slices.IndexFunc(r.alerts, func(a alert.Alert) bool { return a.Details.Acked.IsZero() }); i >= 0 {
-		t.Errorf("got %q without a wait", r.alerts[i].Reason)
+	for range 10 {
+		r.label("shop", enforce)
+		r.now = r.now.Add(time.Second)
+		r.label("shop", nil)
+		if r.pass(10 * time.Second); len(r.alerts) != 1 || !r.alerts[0].Details.Acked.IsZero() {
+			t.Fatalf("got %+v, want one alert that stays open", r.alerts)
+		}
 	}
-	r.object("shop/web", "")
-	r.expect("shop/db, shop/web lost", "bulkhead undo")
 }
 
 // A check may see an edit in the desired state before the Watcher is told about it.

@@ -44,8 +44,6 @@ type finding struct {
 	causes []cause
 	began  time.Time
 
-	isBystander bool // no alert is being made for it; see bystanders.go
-
 	rename *state.Rename // for kindRenamed
 }
 
@@ -56,6 +54,16 @@ func (f finding) isOpenedBy(p *policy.Policy) bool {
 	}
 	set, err := policy.NewSet(*p)
 	return err == nil && slices.ContainsFunc(f.lacking(), func(x *identity.Workload) bool { return openedBy(set, x)&f.lostBy[x] != 0 })
+}
+
+// isSelectedIn reports whether a policy of a set applies to a workload that lacks something.
+func (f finding) isSelectedIn(set *policy.Set) bool {
+	return slices.ContainsFunc(f.lacking(), func(x *identity.Workload) bool { return len(set.Applying(x)) > 0 })
+}
+
+// regainsBy reports whether a set of policies has a part that a workload has lost.
+func (f finding) regainsBy(set *policy.Set) bool {
+	return slices.ContainsFunc(f.lacking(), func(x *identity.Workload) bool { return partsBy(set, x)&f.lostBy[x] != 0 })
 }
 
 func (f finding) lacking() []*identity.Workload { return slices.Collect(maps.Keys(f.lostBy)) }

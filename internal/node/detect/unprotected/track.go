@@ -155,10 +155,6 @@ func (w *Watcher) followFor(c change, sub subject, running members) {
 	r, present := w.records[sub], running.workloadsOf(c.after, sub)
 	workloads := r.withStandIns(present)
 	if r.lostBy(c.after, sub, workloads...) == 0 {
-		if present != nil && len(running[sub]) == 0 && w.lapses[sub] != nil { // observe does that for one that runs
-			r.Missing, r.Untried = 0, false
-			w.raise(sub, r, c.at)
-		}
 		return
 	}
 
@@ -305,9 +301,6 @@ func (w *Watcher) raise(sub subject, r record, now time.Time) {
 	recovers := !r.Stray && w.lapses[sub] != nil
 	if recovers {
 		delete(w.lapses, sub)
-		if r.Alert.Kind == kindLost { // a loss before the next check would continue it without a wait
-			r.Alert = episode{}
-		}
 	}
 	isSame := r.Parts == old.Parts && r.ModeFrom == old.ModeFrom && r.Stray == old.Stray && r.Until.Equal(old.Until) &&
 		r.Missing == old.Missing && r.Untried == old.Untried && slices.Equal(r.Policies, old.Policies)

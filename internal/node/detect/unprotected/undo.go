@@ -23,26 +23,57 @@ type loss struct {
 	state    *state.State
 	findings []finding
 	now      time.Time
+
+	unnamed    []finding // see unnamedLosses
+	bystanders []finding // those of them to which the undos may return protection
 }
 
 // undoing returns the commands that revert the changes behind a loss. It returns nil unless they restore all of it and revert
 // nothing else. Permissions return before the isolation, so that no call breaks between two commands.
 func (w *Watcher) undoing(ctx context.Context, l loss) []advice.Advice {
-	named := slices.DeleteFunc(slices.Clone(l.findings), func(f finding) bool { return f.isBystander })
-	if len(named) <= maxNamed && !slices.ContainsFunc(named, l.needsUndo) {
+	if len(l.findings) == 0 || len(l.findings) <= maxNamed && !slices.ContainsFunc(l.findings, l.needsUndo) {
 		return nil
 	}
+	l.unnamed = w.unnamedLosses(l)
+
+	// Restoring the policies of a bystander can add another.
+	read := journals{}
+	list, undos := w.undosFor(ctx, read, l)
+	for len(list) > 0 {
+		all := w.bystandersOf(ctx, l, undos)
+		if len(all) <= len(l.bystanders) {
+			break
+		}
+		l.bystanders = all
+		list, undos = w.undosFor(ctx, read, l)
+	}
+	if len(list) == 0 {
+		return nil
+	}
+
+	key := fmt.Sprint(storedNames(l.findings), storedNames(l.bystanders), list)
+	if _, isKnown := w.reads.untried[key]; !isKnown {
+		w.reads.untried[key] = w.enforcesUntried(l, undos)
+	}
+	if w.reads.untried[key] {
+		return nil
+	}
+	return list
+}
+
+// undosFor returns the commands that end a loss and restore the deleted policies of its bystanders, and their result.
+func (w *Watcher) undosFor(ctx context.Context, read journals, l loss) ([]advice.Advice, rewind) {
 	began := slices.MinFunc(l.findings, func(a, b finding) int { return a.began.Compare(b.began) }).began
 
 	var concerned []string
-	for _, f := range l.findings {
+	for _, f := range slices.Concat(l.findings, l.bystanders) {
 		concerned = append(concerned, f.Namespace)
 	}
 
 	var undone, settled edits // the edits that the advice reverts, and those that must stay or need no undo
 	var permissions, causes []advice.Advice
 	later := newRewind(l.state.Policies.Set)
-	for _, c := range w.changesIn(ctx, journals{}, concerned...) {
+	for _, c := range w.changesIn(ctx, read, concerned...) {
 		// A policy that only allows may be deleted shortly before the one that isolates. Without it, calls would break.
 		if c.time.Before(began.Add(-sameCause)) {
 			break
@@ -53,7 +84,7 @@ func (w *Watcher) undoing(ctx context.Context, l loss) []advice.Advice {
 		settled.add(restored)
 		part, namespaces, others := l.split(inEffect, later)
 		if slices.ContainsFunc(part.writes(), later.losesReplacement) {
-			return nil // the policy could return only after that undo, and its calls would be blocked until then
+			return nil, later // the policy could return only after that undo, and its calls would be blocked until then
 		}
 		_, open := part.where(func(_ int, w write) bool { return later.isReplaced(w) })
 		if len(open.policies)+len(open.modes) == 0 {
@@ -64,13 +95,13 @@ func (w *Watcher) undoing(ctx context.Context, l loss) []advice.Advice {
 		undo, reverted, kept := command.Undo(c.number), c.byTools, edits{}
 		if len(others) > 0 {
 			if len(namespaces) > 1 || namespaces[0] == "" || others[namespaces[0]] {
-				return nil
+				return nil, later
 			}
 			undo = undo.In(namespaces[0])
 			reverted, kept = c.byTools.where(func(_ int, w write) bool { return w.Namespace == namespaces[0] })
 		}
 		if !later.revert(reverted) {
-			return nil
+			return nil, later
 		}
 		later.keep(kept)
 		undone.add(open)
@@ -84,20 +115,10 @@ func (w *Watcher) undoing(ctx context.Context, l loss) []advice.Advice {
 	}
 
 	remains := func(c cause) bool { return !c.overlaps(undone) && !c.overlaps(settled) }
-	if slices.ContainsFunc(named, func(f finding) bool { return !f.isCausedBy(undone) }) ||
-		slices.ContainsFunc(l.findings, func(f finding) bool { return slices.ContainsFunc(f.causes, remains) }) {
-		return nil
+	if slices.ContainsFunc(l.findings, func(f finding) bool { return !f.isCausedBy(undone) || slices.ContainsFunc(f.causes, remains) }) {
+		return nil, later
 	}
-
-	list := append(permissions, causes...)
-	key := fmt.Sprint(storedNames(l.findings), list)
-	if _, isKnown := w.reads.untried[key]; !isKnown {
-		w.reads.untried[key] = w.enforcesUntried(l, later)
-	}
-	if w.reads.untried[key] {
-		return nil
-	}
-	return list
+	return append(permissions, causes...), later
 }
 
 // attributed is a change of objects. The undo of its number reverts only the edits of other tools.
@@ -215,10 +236,7 @@ func (f finding) isCausedBy(e edits) bool {
 // split returns the edits of a change that are a part of the loss, their namespaces, and those of the other edits.
 func (l loss) split(c edits, later rewind) (part edits, namespaces []string, others map[string]bool) {
 	own, others := map[string]bool{}, map[string]bool{}
-	within := map[string][]finding{"": l.findings} // the findings to which the policies of a namespace can apply
-	for _, f := range l.findings {
-		within[f.Namespace] = append(within[f.Namespace], f)
-	}
+	within, unnamed, bystanders := byNamespace(l.findings), byNamespace(l.unnamed), byNamespace(l.bystanders)
 
 	for _, e := range c.policies {
 		before := setOf(api.PolicyText{PolicyName: e.PolicyName}, e.Before)
@@ -230,12 +248,13 @@ func (l loss) split(c edits, later rewind) (part edits, namespaces []string, oth
 		current := l.state.Policies.Set.Find(policy.Key(e.PolicyName))
 		afterLater := later.policy(e.PolicyName)
 		isPart := slices.ContainsFunc(within[e.Namespace], func(f finding) bool {
-			concerns := slices.ContainsFunc(f.lacking(), applies) || f.isOpenedBy(current)
+			concerns := f.isSelectedIn(before) || f.isOpenedBy(current)
 
 			// A second wide rule takes nothing more, so it is no cause.
 			opens := f.isOpenedBy(afterLater) && !f.isOpenedBy(before.Find(policy.Key(e.PolicyName)))
 			return opens || concerns && (e.Removed || f.isCausedBy(edits{policies: []api.PolicyEdit{e}}))
 		})
+		isPart = isPart || e.Removed && slices.ContainsFunc(bystanders[e.Namespace], func(f finding) bool { return f.isSelectedIn(before) })
 
 		// A pod that has not started has no finding, but needs its policy when its protection returns.
 		isExposed := func(x *identity.Workload) bool {
@@ -248,6 +267,8 @@ func (l loss) split(c edits, later rewind) (part edits, namespaces []string, oth
 			part.policies, own[e.Namespace] = append(part.policies, e), true
 		case isIdle:
 			// Its service does not run or is not enforced. It has no finding, and restoring its policy blocks no call.
+		case e.Removed && hasFinding && slices.ContainsFunc(unnamed[e.Namespace], func(f finding) bool { return f.regainsBy(before) }):
+			// The same loss has hit a service that is not due yet, or that has another alert.
 		case hasFinding && e.Before != "" && l.keepsModes(e.Namespace) && l.widensOnlyUnreported(before, current):
 			// The same loss has hit a service that does not run, or that is not enforced now or after the advice.
 		default:
@@ -266,6 +287,15 @@ func (l loss) split(c edits, later rewind) (part edits, namespaces []string, oth
 		}
 	}
 	return part, slices.Sorted(maps.Keys(own)), others
+}
+
+// byNamespace returns the findings to which the policies of each namespace can apply.
+func byNamespace(list []finding) map[string][]finding {
+	within := map[string][]finding{"": list}
+	for _, f := range list {
+		within[f.Namespace] = append(within[f.Namespace], f)
+	}
+	return within
 }
 
 // keepsModes reports whether the loss has lowered no mode in a namespace.

@@ -229,14 +229,30 @@ func (w *Watcher) enforcesUntried(l loss, undos rewind) bool {
 	}
 
 	restored := newComparison(l.state.View, set)
-	return slices.ContainsFunc(l.findings, func(f finding) bool {
-		lapse := w.lapseOf(f.subject)
-		earlier := slices.Clone(lapse.enforced)
+	narrows := func(f finding, enforced []enforcement) bool {
+		earlier := slices.Clone(enforced)
 		for i, e := range earlier {
 			if e.isLatest && i > 0 {
 				earlier[i].set = withoutFirstWrites(earlier[i-1].set, e.set)
 			}
 		}
-		return lapse.wasUntried || restored.narrows(earlier, f)
-	})
+		return restored.narrows(earlier, f)
+	}
+	for _, f := range l.findings {
+		if lapse := w.lapseOf(f.subject); lapse.wasUntried || narrows(f, lapse.enforced) {
+			return true
+		}
+	}
+
+	// The lapse of a bystander may have begun long ago, for reasons that these undos leave alone.
+	for namespace, list := range byNamespace(l.bystanders) {
+		if namespace == "" {
+			continue
+		}
+		enforced := w.enforcedBefore(l, namespace)
+		if slices.ContainsFunc(list, func(f finding) bool { return narrows(f, enforced) }) {
+			return true
+		}
+	}
+	return false
 }
