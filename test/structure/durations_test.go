@@ -44,6 +44,7 @@ var sameEvent = map[string]string{
 
 	"internal/node/detect/alerting.oneChange":                "Kubernetes has no transaction for the policies of a chart",
 	"internal/node/detect/unprotected.sameCause":             "other tools write and delete objects one by one, and a deletion has no author",
+	"internal/node/detect/unprotected.settleTime":            "nothing marks the last edit of another tool, and the plugin records a command after its writes",
 	"internal/node/enforce/dataplane.deniedFor":              "the kernel does not report that the element of a denied peer has expired",
 	"internal/node/enforce/dataplane.frameTransit":           "the guard cannot tell which rules of the namespace a frame has passed",
 	"internal/node/enforce/dataplane.retransmitsFor":         "the socket of a revoked connection can be gone before its last segment is reported",
