@@ -122,6 +122,11 @@ func TestCorrectionsTellNearMisses(t *testing.T) {
 		omitted := object{"kind": "unprotected", "id": "abc123", "client": object{"service": "shop/new"}}
 		return difference{subject: "[]", want: omitted, currentAlerts: []listedAlert{a}, previous: show, current: show}
 	}
+	allowedAddress := func(notes string) difference {
+		const line = "explain shop/api 198.51.100.130 443"
+		previous, current := typed(line, `{"server":"198.51.100.130"}`), typed(line, `{"server":"198.51.100.130","notes":[`+notes+`]}`)
+		return difference{subject: ofExitCode, want: exitRefused, got: 0, previous: previous, current: current}
+	}
 
 	for _, c := range []struct {
 		name     string
@@ -137,6 +142,8 @@ func TestCorrectionsTellNearMisses(t *testing.T) {
 		{"the rename has no alert", withoutRename("shop/db"), false},
 		{"the quarantine hid its clients", withClient("shop/db"), true},
 		{"the quarantine had other clients", withClient("shop/api"), false},
+		{"the address has a name", allowedAddress(`"shop/api knows 198.51.100.130 as api.pay.example"`), true},
+		{"the address has no name", allowedAddress(""), false},
 		{"the call is acknowledged", withoutDenial(call{"shop/web", "shop/db", 5432}), true},
 		{"another port is acknowledged", withoutDenial(call{"shop/web", "shop/db", 8080}), false},
 		{"another client is acknowledged", withoutDenial(call{"shop/api", "shop/db", 5432}), false},

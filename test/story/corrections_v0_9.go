@@ -3,6 +3,7 @@ package story
 import (
 	"encoding/json"
 	"fmt"
+	"net/netip"
 	"regexp"
 	"slices"
 	"strings"
@@ -220,6 +221,12 @@ var correctionsOfV09 = []*correction{
 	{
 		since: "v0.9.0", commands: "`policy generate`, `protect`",
 		result: "A generated policy does not keep the mode of an active policy with its name that no longer selects the service.",
+	},
+	{
+		since: "v0.9.0", commands: "`explain`",
+		result: "For an outside address, it uses the DNS names that a pod on another node knows. " +
+			"A replica whose node does not answer is assumed to know the names of the others.",
+		explains: difference.usesRemoteNames,
 	},
 	{
 		since: "v0.9.0", commands: "the emergency switch",
@@ -591,4 +598,17 @@ func (d difference) omitsOpenDirection() bool {
 	}
 	isAnswered := slices.ContainsFunc(omitted, func(q question) bool { return q.Answer != "" })
 	return (d.subject == ".questions" || d.subject == ".questions[]") && d.got == nil && !isAnswered
+}
+
+// usesRemoteNames reports whether explain allows an address that it denied, and has a further note, which lists its names.
+func (d difference) usesRemoteNames() bool {
+	if !d.in("explain") || !d.exits(exitRefused, 0) {
+		return false
+	}
+	var previous, current explanation
+	if json.Unmarshal([]byte(d.previous.stdout), &previous) != nil || json.Unmarshal([]byte(d.current.stdout), &current) != nil {
+		return false
+	}
+	_, err := netip.ParseAddr(current.Server)
+	return err == nil && len(current.Notes) > len(previous.Notes)
 }
