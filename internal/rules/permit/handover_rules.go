@@ -144,8 +144,8 @@ func (w *Writer) plainSelector(workload *identity.Workload) (selector metav1.Lab
 		return selector, true
 	}
 
-	// A label whose value has ever changed is in no such selector. If it now has the name of the service, it will keep
-	// that; any other value may be that of one release.
+	// A label whose value has ever changed is in no such selector. If it now has the name of the service, that is
+	// taken as lasting; any other value may be that of one release.
 	order := w.View.LabelOrder
 	if len(order) == 0 {
 		order = identity.DefaultLabelOrder

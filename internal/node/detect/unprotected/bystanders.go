@@ -3,6 +3,7 @@ package unprotected
 import (
 	"cmp"
 	"context"
+	"maps"
 	"slices"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
@@ -18,17 +19,16 @@ import (
 // unnamedLosses returns the other services that lack something, wherever the causes of a loss can apply.
 func (w *Watcher) unnamedLosses(l loss) (list []finding) {
 	isNamed, within := map[subject]bool{}, map[string]bool{}
-	var namespaces []string
+	for _, f := range l.findings {
+		isNamed[f.subject], within[f.Namespace] = true, true
+	}
+
 	isGlobal := func(c cause) bool {
 		return slices.ContainsFunc(c.policies, func(e api.PolicyEdit) bool { return e.Namespace == "" })
 	}
-	for _, f := range l.findings {
-		if isNamed[f.subject] = true; !within[f.Namespace] {
-			within[f.Namespace], namespaces = true, append(namespaces, f.Namespace)
-		}
-	}
-	if slices.ContainsFunc(l.findings, func(f finding) bool { return slices.ContainsFunc(f.causes, isGlobal) }) {
-		namespaces = nil
+	var namespaces []string // nil for all
+	if !slices.ContainsFunc(l.findings, func(f finding) bool { return slices.ContainsFunc(f.causes, isGlobal) }) {
+		namespaces = slices.Collect(maps.Keys(within))
 	}
 
 	running := w.running(l.state, namespaces)

@@ -191,7 +191,7 @@ func TestShortRecoveriesKeepTheAlert(t *testing.T) {
 	}
 }
 
-// A check may see an edit in the desired state before the Watcher is told about it.
+// A check may see an edit in the desired state before the Watcher is notified of it.
 func TestCommandDoesNotShortenTheWaitForAnUnqueuedEdit(t *testing.T) {
 	r := newClosedShop(t)
 	r.command("shop/lookups", "")

@@ -94,7 +94,7 @@ func (w *Watcher) findings(ctx context.Context, s *state.State, running members)
 	defer cancel()
 	read, current := journals{}, newComparison(s.View, s.Policies.Set)
 
-	// All differences are noted before any is judged, because one that is new prolongs the wait for the others.
+	// All differences are noted before any is examined, because one that is new prolongs the wait for the others.
 	for _, f := range w.differences(ctx, s, running) {
 		isDue := true
 		switch f.kind {
