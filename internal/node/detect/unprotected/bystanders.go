@@ -6,68 +6,65 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
+	"github.com/bulkhead-firewall/bulkhead/internal/rules/effect"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// An undo restores a default deny or a mode for every service that it selects, also for those that its alert does not name.
-// These bystanders may be stopped, not yet due, or in another alert. Their permissions must return too, or their calls would
-// break.
+// An undo restores a default deny or a mode for every pod that it selects, also for those that its alert does not name. These
+// bystanders may be stopped, not yet due, or in another alert, or they may never have run. Their permissions must return too, or
+// their calls would break.
 
-// unnamedLosses returns the other services that lack something, wherever the causes of a loss can apply.
-func (w *Watcher) unnamedLosses(l loss) (list []finding) {
-	isNamed, within := map[subject]bool{}, map[string]bool{}
-	for _, f := range l.findings {
-		isNamed[f.subject], within[f.Namespace] = true, true
-	}
+// population has a workload for each kind of pod that some policies tell apart, by namespace. It includes stand-ins for stopped
+// services and for the labels that selectors name.
+type population map[string][]*identity.Workload
 
-	isGlobal := func(c cause) bool {
-		return slices.ContainsFunc(c.policies, func(e api.PolicyEdit) bool { return e.Namespace == "" })
-	}
-	var namespaces []string // nil for all
-	if !slices.ContainsFunc(l.findings, func(f finding) bool { return slices.ContainsFunc(f.causes, isGlobal) }) {
-		namespaces = slices.Collect(maps.Keys(within))
-	}
-
-	running := w.running(l.state, namespaces)
-	for sub := range w.records {
-		if isNamed[sub] || sub.quarantine != "" || namespaces != nil && !within[sub.Namespace] {
-			continue
+// populationOf returns the pods that the policies before and after a loss tell apart.
+func (w *Watcher) populationOf(l loss) population {
+	if w.reads.populations[l.before] == nil {
+		pods := population{}
+		for _, p := range effect.NewUniverse(l.state.View, l.before, l.state.Policies.Set).Pods {
+			pods[p.Workload.Namespace] = append(pods[p.Workload.Namespace], p.Workload)
 		}
-		if f := w.compare(l.state, sub, running); f.lost != 0 {
+		w.reads.populations[l.before] = pods
+	}
+	return w.reads.populations[l.before]
+}
+
+// in returns the pods of some namespaces. The empty name, which is that of a cluster-wide policy, stands for all.
+func (p population) in(namespaces ...string) (pods []*identity.Workload) {
+	if slices.Contains(namespaces, "") {
+		namespaces = slices.Collect(maps.Keys(p))
+	}
+	for _, namespace := range ordered.Union(namespaces) {
+		pods = append(pods, p[namespace]...)
+	}
+	return pods
+}
+
+// regaining returns a finding for each pod that has more protection in a later state.
+func regaining(now, later *state.State, pods []*identity.Workload) (list []finding) {
+	for _, x := range pods {
+		f := finding{subject: subject{Service: x.Service}, workloads: []*identity.Workload{x}}
+		f.now = protectionOf(now, f.subject, x)
+		if f.lost = protectionOf(later, f.subject, x).active() &^ f.now.active(); f.lost != 0 {
+			f.lostBy = map[*identity.Workload]parts{x: f.lost}
 			list = append(list, f)
 		}
 	}
-	slices.SortFunc(list, func(a, b finding) int { return compareSubjects(a.subject, b.subject) })
 	return list
 }
 
-// bystandersOf returns the unnamed services to which some undos may return protection.
-func (w *Watcher) bystandersOf(ctx context.Context, l loss, undos rewind) []finding {
-	if len(l.unnamed) == 0 {
-		return nil
-	}
+// bystandersOf returns the pods to which some undos return protection, except for those of deleted services.
+func (w *Watcher) bystandersOf(ctx context.Context, l loss, steps undos, after *state.State) []finding {
 	ctx, cancel := context.WithTimeout(ctx, journalWait)
 	defer cancel()
 
-	getsMode := map[string]bool{}
-	restored := map[string][]*policy.Set{}
-	for name, isUndone := range undos.undone {
-		switch {
-		case !isUndone:
-		case name.Kind == "":
-			getsMode[name.Namespace] = true
-		default:
-			restored[name.Namespace] = append(restored[name.Namespace], setOf(api.PolicyText{PolicyName: name}, undos.values[name]))
-		}
-	}
-
-	return slices.DeleteFunc(slices.Clone(l.unnamed), func(f finding) bool {
-		regains := getsMode[f.Namespace] && f.now.mode != policy.Enforce ||
-			slices.ContainsFunc(restored[f.Namespace], f.isSelectedIn) || slices.ContainsFunc(restored[""], f.isSelectedIn)
-		return !regains || !slices.ContainsFunc(f.present, state.Runs) && w.isDeleted(ctx, l.state, f.subject)
+	return slices.DeleteFunc(regaining(l.state, after, w.populationOf(l).in(steps.namespaces()...)), func(f finding) bool {
+		x := l.state.View.Workload(f.workloads[0].ID)
+		return (x == nil || !w.counts(l.state, x)) && w.isDeleted(ctx, l.state, f.subject)
 	})
 }
 
@@ -82,4 +79,12 @@ func (w *Watcher) enforcedBefore(l loss, namespace string) []enforcement {
 		return all[:2]
 	}
 	return all[:min(len(all), 1)]
+}
+
+// setBefore returns the first of the policies that enforcedBefore returns, or else the current ones.
+func (w *Watcher) setBefore(l loss) *policy.Set {
+	if all := w.enforcedBefore(l, ""); len(all) > 0 {
+		return all[0].set
+	}
+	return l.state.Policies.Set
 }

@@ -61,11 +61,6 @@ func (f finding) isSelectedIn(set *policy.Set) bool {
 	return slices.ContainsFunc(f.lacking(), func(x *identity.Workload) bool { return len(set.Applying(x)) > 0 })
 }
 
-// regainsBy reports whether a set of policies has a part that a workload has lost.
-func (f finding) regainsBy(set *policy.Set) bool {
-	return slices.ContainsFunc(f.lacking(), func(x *identity.Workload) bool { return partsBy(set, x)&f.lostBy[x] != 0 })
-}
-
 func (f finding) lacking() []*identity.Workload { return slices.Collect(maps.Keys(f.lostBy)) }
 
 // compare returns the finding of a subject without its kind and its causes.

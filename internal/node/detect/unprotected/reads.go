@@ -13,6 +13,8 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/model/gitops"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/restart"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/advice"
+	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
 // rereadEvery limits the load on the API server and the disk, because an alert can stay open for weeks.
@@ -21,10 +23,11 @@ const rereadEvery = time.Minute
 // reads has what recent checks have read for their advice.
 type reads struct {
 	until       time.Time
-	history     *api.ObjectHistory        // nil after any change
-	controllers map[string]controllers    // by namespace
-	managers    map[api.PolicyEdit]string // empty after any change
-	untried     map[string]bool           // the results of enforcesUntried, by services and undos; likewise
+	history     *api.ObjectHistory         // nil after any change
+	controllers map[string]controllers     // by namespace
+	managers    map[api.PolicyEdit]string  // empty after any change
+	populations map[*policy.Set]population // by the policies before a loss; likewise
+	undos       map[string][]advice.Advice // the results of checkedUndos, by services and undos; likewise
 }
 
 // controllers are those of a namespace.
@@ -37,7 +40,7 @@ type controllers struct {
 func (r *reads) expire(now time.Time) {
 	if !now.Before(r.until) {
 		*r = reads{until: now.Add(rereadEvery), controllers: map[string]controllers{}, managers: map[api.PolicyEdit]string{}}
-		r.untried = map[string]bool{}
+		r.populations, r.undos = map[*policy.Set]population{}, map[string][]advice.Advice{}
 	}
 }
 

@@ -19,12 +19,9 @@ import (
 func (w *Watcher) restoring(ctx context.Context, s *state.State, words directory.Words, group []finding) (list []advice.Advice, managed []string) {
 	isSeen := func(f finding) bool { return w.env.Config.Kubernetes != nil && f.quarantine == "" && len(f.causes) > 0 }
 	seen := slices.DeleteFunc(slices.Clone(group), func(f finding) bool { return !isSeen(f) })
-	managed, namespaces := w.managedCauses(ctx, loss{state: s, findings: seen, now: w.env.Now()})
+	managed, namespaces := w.managedCauses(ctx, loss{state: s, findings: seen})
 	needsCommit := func(f finding) bool { return namespaces[f.Namespace] || namespaces[""] }
-	list = w.undoing(ctx, loss{state: s, findings: slices.DeleteFunc(seen, needsCommit), now: w.env.Now()})
-	if len(list) > maxNamed { // a part of them could restore an isolation without its permissions
-		list = nil
-	}
+	list = w.undoing(ctx, loss{state: s, findings: slices.DeleteFunc(seen, needsCommit)})
 	canUndo := len(list) > 0
 	if len(managed) > 0 {
 		list = slices.Insert(list, 0, advice.Inspecting("kubectl bulkhead policy history"))

@@ -2,11 +2,48 @@ package unprotected
 
 import (
 	"cmp"
+	"slices"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/policyhistory"
+	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
+
+// edits are those of a change of objects.
+type edits struct {
+	policies []api.PolicyEdit
+	modes    []api.ModeEdit
+}
+
+func (e *edits) add(more edits) {
+	e.policies, e.modes = append(e.policies, more.policies...), append(e.modes, more.modes...)
+}
+
+// where divides edits by a condition.
+func (e edits) where(matches func(int, write) bool) (yes, no edits) {
+	side := map[bool]*edits{true: &yes, false: &no}
+	for i, w := range e.writes() {
+		if to := side[matches(i, w)]; i < len(e.policies) {
+			to.policies = append(to.policies, e.policies[i])
+		} else {
+			to.modes = append(to.modes, e.modes[i-len(e.policies)])
+		}
+	}
+	return yes, no
+}
+
+func (e edits) namespaces() (names []string) {
+	for _, w := range e.writes() {
+		names = append(names, w.Namespace)
+	}
+	return ordered.Union(names)
+}
+
+func (e edits) overlaps(other edits) bool {
+	return slices.ContainsFunc(e.policies, func(x api.PolicyEdit) bool { return slices.Contains(other.policies, x) }) ||
+		slices.ContainsFunc(e.modes, func(x api.ModeEdit) bool { return slices.Contains(other.modes, x) })
+}
 
 // write is the edit of a policy or of a mode. The name of a mode has no kind.
 type write struct {

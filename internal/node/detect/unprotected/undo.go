@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"maps"
 	"slices"
 	"time"
 
@@ -22,47 +21,56 @@ import (
 type loss struct {
 	state    *state.State
 	findings []finding
-	now      time.Time
 
-	unnamed    []finding // see unnamedLosses
-	bystanders []finding // those of them to which the undos may return protection
+	before     *policy.Set // the policies until it began
+	bystanders []finding   // one for each pod to which the undos return protection
 }
 
-// undoing returns the commands that revert the changes behind a loss. It returns nil unless they restore all of it and revert
-// nothing else. Permissions return before the isolation, so that no call breaks between two commands.
+// undoing returns the commands that revert the changes behind a loss. It returns nil unless they restore all of it, revert
+// nothing else, and break no call.
 func (w *Watcher) undoing(ctx context.Context, l loss) []advice.Advice {
 	if len(l.findings) == 0 || len(l.findings) <= maxNamed && !slices.ContainsFunc(l.findings, l.needsUndo) {
 		return nil
 	}
-	l.unnamed = w.unnamedLosses(l)
+	l.before = w.setBefore(l)
 
 	// Restoring the policies of a bystander can add another.
-	read := journals{}
-	list, undos := w.undosFor(ctx, read, l)
-	for len(list) > 0 {
-		all := w.bystandersOf(ctx, l, undos)
-		if len(all) <= len(l.bystanders) {
-			break
+	for read := (journals{}); ; {
+		steps, later := w.undosFor(ctx, read, l)
+		if len(steps) == 0 || len(steps) > maxNamed { // a part of them could restore an isolation without its permissions
+			return nil
 		}
-		l.bystanders = all
-		list, undos = w.undosFor(ctx, read, l)
-	}
-	if len(list) == 0 {
-		return nil
-	}
+		after := steps.applyTo(l.state)
+		if after == nil {
+			return nil
+		}
+		if all := w.bystandersOf(ctx, l, steps, after); len(all) > len(l.bystanders) {
+			l.bystanders = all
+			continue
+		}
 
-	key := fmt.Sprint(storedNames(l.findings), storedNames(l.bystanders), list)
-	if _, isKnown := w.reads.untried[key]; !isKnown {
-		w.reads.untried[key] = w.enforcesUntried(l, undos)
+		key := fmt.Sprint(storedNames(l.findings), storedNames(l.bystanders), steps.advice())
+		if _, isKnown := w.reads.undos[key]; !isKnown {
+			w.reads.undos[key] = w.checkedUndos(l, steps, later, after)
+		}
+		return slices.Clone(w.reads.undos[key])
 	}
-	if w.reads.untried[key] {
-		return nil
-	}
-	return list
 }
 
-// undosFor returns the commands that end a loss and restore the deleted policies of its bystanders, and their result.
-func (w *Watcher) undosFor(ctx context.Context, read journals, l loss) ([]advice.Advice, rewind) {
+// checkedUndos returns the commands of some undos, or nil if they may break a call.
+func (w *Watcher) checkedUndos(l loss, steps undos, later rewind, after *state.State) []advice.Advice {
+	if w.enforcesUntried(l, later, after.Policies.Set) {
+		return nil
+	}
+	var pods []*identity.Workload
+	for _, f := range slices.Concat(l.findings, l.bystanders) {
+		pods = append(pods, f.workloads...)
+	}
+	return steps.inSafeOrder(l.state, after, pods).advice()
+}
+
+// undosFor returns the undos that end a loss and restore the deleted policies of its bystanders, newest first, and their result.
+func (w *Watcher) undosFor(ctx context.Context, read journals, l loss) (undos, rewind) {
 	began := slices.MinFunc(l.findings, func(a, b finding) int { return a.began.Compare(b.began) }).began
 
 	var concerned []string
@@ -71,7 +79,7 @@ func (w *Watcher) undosFor(ctx context.Context, read journals, l loss) ([]advice
 	}
 
 	var undone, settled edits // the edits that the advice reverts, and those that must stay or need no undo
-	var permissions, causes []advice.Advice
+	var steps undos
 	later := newRewind(l.state.Policies.Set)
 	for _, c := range w.changesIn(ctx, read, concerned...) {
 		// A policy that only allows may be deleted shortly before the one that isolates. Without it, calls would break.
@@ -82,7 +90,7 @@ func (w *Watcher) undosFor(ctx context.Context, read journals, l loss) ([]advice
 		later.keep(c.byCommands)
 		restored, inEffect := c.byTools.where(func(_ int, w write) bool { return later.isRestored(w) })
 		settled.add(restored)
-		part, namespaces, others := l.split(inEffect, later)
+		part, rest := l.split(inEffect, later)
 		if slices.ContainsFunc(part.writes(), later.losesReplacement) {
 			return nil, later // the policy could return only after that undo, and its calls would be blocked until then
 		}
@@ -92,12 +100,13 @@ func (w *Watcher) undosFor(ctx context.Context, read journals, l loss) ([]advice
 			continue
 		}
 
-		undo, reverted, kept := command.Undo(c.number), c.byTools, edits{}
-		if len(others) > 0 {
-			if len(namespaces) > 1 || namespaces[0] == "" || others[namespaces[0]] {
+		line, reverted, kept := command.Undo(c.number), c.byTools, edits{}
+		if others := w.unrelated(l, rest).namespaces(); len(others) > 0 {
+			namespaces := part.namespaces()
+			if len(namespaces) > 1 || namespaces[0] == "" || slices.Contains(others, namespaces[0]) {
 				return nil, later
 			}
-			undo = undo.In(namespaces[0])
+			line = line.In(namespaces[0])
 			reverted, kept = c.byTools.where(func(_ int, w write) bool { return w.Namespace == namespaces[0] })
 		}
 		if !later.revert(reverted) {
@@ -106,19 +115,18 @@ func (w *Watcher) undosFor(ctx context.Context, read journals, l loss) ([]advice
 		later.keep(kept)
 		undone.add(open)
 
-		step := advice.Advice{Command: undo.String(), Purpose: advice.Undo, Change: c.number}
-		if slices.ContainsFunc(l.findings, func(f finding) bool { return f.isCausedBy(open) }) {
-			causes = append(causes, step)
-		} else {
-			permissions = append(permissions, step)
-		}
+		steps = append(steps, undo{
+			advice:  advice.Advice{Command: line.String(), Purpose: advice.Undo, Change: c.number},
+			reverts: reverted,
+			isCause: slices.ContainsFunc(l.findings, func(f finding) bool { return f.isCausedBy(open) }),
+		})
 	}
 
 	remains := func(c cause) bool { return !c.overlaps(undone) && !c.overlaps(settled) }
 	if slices.ContainsFunc(l.findings, func(f finding) bool { return !f.isCausedBy(undone) || slices.ContainsFunc(f.causes, remains) }) {
 		return nil, later
 	}
-	return append(permissions, causes...), later
+	return steps, later
 }
 
 // attributed is a change of objects. The undo of its number reverts only the edits of other tools.
@@ -152,34 +160,6 @@ func (l loss) needsUndo(f finding) bool {
 		return slices.ContainsFunc(c.modes, setsMode) || slices.ContainsFunc(c.policies, keepsAnnotation)
 	}
 	return f.lost&^f.now.written != 0 || !slices.ContainsFunc(f.causes, writesMode)
-}
-
-// edits are those of a change of objects.
-type edits struct {
-	policies []api.PolicyEdit
-	modes    []api.ModeEdit
-}
-
-func (e *edits) add(more edits) {
-	e.policies, e.modes = append(e.policies, more.policies...), append(e.modes, more.modes...)
-}
-
-// where divides edits by a condition.
-func (e edits) where(matches func(int, write) bool) (yes, no edits) {
-	side := map[bool]*edits{true: &yes, false: &no}
-	for i, w := range e.writes() {
-		if to := side[matches(i, w)]; i < len(e.policies) {
-			to.policies = append(to.policies, e.policies[i])
-		} else {
-			to.modes = append(to.modes, e.modes[i-len(e.policies)])
-		}
-	}
-	return yes, no
-}
-
-func (e edits) overlaps(other edits) bool {
-	return slices.ContainsFunc(e.policies, func(x api.PolicyEdit) bool { return slices.Contains(other.policies, x) }) ||
-		slices.ContainsFunc(e.modes, func(x api.ModeEdit) bool { return slices.Contains(other.modes, x) })
 }
 
 // managedCauses names the edited policies behind a loss that undo refuses to change, each with its manager, and returns their
@@ -231,94 +211,4 @@ func (w *Watcher) managedCauses(ctx context.Context, l loss) (list []string, nam
 
 func (f finding) isCausedBy(e edits) bool {
 	return slices.ContainsFunc(f.causes, func(c cause) bool { return c.overlaps(e) })
-}
-
-// split returns the edits of a change that are a part of the loss, their namespaces, and those of the other edits.
-func (l loss) split(c edits, later rewind) (part edits, namespaces []string, others map[string]bool) {
-	own, others := map[string]bool{}, map[string]bool{}
-	within, unnamed, bystanders := byNamespace(l.findings), byNamespace(l.unnamed), byNamespace(l.bystanders)
-
-	for _, e := range c.policies {
-		before := setOf(api.PolicyText{PolicyName: e.PolicyName}, e.Before)
-		applies := func(x *identity.Workload) bool { return len(before.Applying(x)) > 0 }
-		hasFinding := e.Namespace != "" && len(within[e.Namespace]) > 0
-		restricts := func(x *identity.Workload) bool {
-			return (state.Runs(x) || !hasFinding) && applies(x) && l.state.Enforces(x)
-		}
-		current := l.state.Policies.Set.Find(policy.Key(e.PolicyName))
-		afterLater := later.policy(e.PolicyName)
-		isPart := slices.ContainsFunc(within[e.Namespace], func(f finding) bool {
-			concerns := f.isSelectedIn(before) || f.isOpenedBy(current)
-
-			// A second wide rule takes nothing more, so it is no cause.
-			opens := f.isOpenedBy(afterLater) && !f.isOpenedBy(before.Find(policy.Key(e.PolicyName)))
-			return opens || concerns && (e.Removed || f.isCausedBy(edits{policies: []api.PolicyEdit{e}}))
-		})
-		isPart = isPart || e.Removed && slices.ContainsFunc(bystanders[e.Namespace], func(f finding) bool { return f.isSelectedIn(before) })
-
-		// A pod that has not started has no finding, but needs its policy when its protection returns.
-		isExposed := func(x *identity.Workload) bool {
-			return !state.Runs(x) && applies(x) && (!l.state.Enforces(x) || partsBy(before, x)&^partsBy(l.state.Policies.Set, x) != 0)
-		}
-		isIdle := e.Removed && e.Namespace != "" && !slices.ContainsFunc(l.state.View.In(e.Namespace), restricts)
-
-		switch {
-		case isPart || isIdle && hasFinding && slices.ContainsFunc(l.state.View.In(e.Namespace), isExposed):
-			part.policies, own[e.Namespace] = append(part.policies, e), true
-		case isIdle:
-			// Its service does not run or is not enforced. It has no finding, and restoring its policy blocks no call.
-		case e.Removed && hasFinding && slices.ContainsFunc(unnamed[e.Namespace], func(f finding) bool { return f.regainsBy(before) }):
-			// The same loss has hit a service that is not due yet, or that has another alert.
-		case hasFinding && e.Before != "" && l.keepsModes(e.Namespace) && l.widensOnlyUnreported(before, current):
-			// The same loss has hit a service that does not run, or that is not enforced now or after the advice.
-		default:
-			others[e.Namespace] = true
-		}
-	}
-
-	for _, e := range c.modes {
-		isPart := slices.ContainsFunc(l.findings, func(f finding) bool {
-			return f.Namespace == e.Namespace && f.now.mode != policy.Enforce && f.isCausedBy(edits{modes: []api.ModeEdit{e}})
-		})
-		if isPart && e.Mode != policy.Enforce.String() {
-			part.modes, own[e.Namespace] = append(part.modes, e), true
-		} else {
-			others[e.Namespace] = true
-		}
-	}
-	return part, slices.Sorted(maps.Keys(own)), others
-}
-
-// byNamespace returns the findings to which the policies of each namespace can apply.
-func byNamespace(list []finding) map[string][]finding {
-	within := map[string][]finding{"": list}
-	for _, f := range list {
-		within[f.Namespace] = append(within[f.Namespace], f)
-	}
-	return within
-}
-
-// keepsModes reports whether the loss has lowered no mode in a namespace.
-func (l loss) keepsModes(namespace string) bool {
-	return !slices.ContainsFunc(l.findings, func(f finding) bool { return f.Namespace == namespace && f.now.mode != policy.Enforce })
-}
-
-// widensOnlyUnreported reports whether an edit has added a wide rule to a policy that applies to no workload that runs in mode
-// enforce. current is nil after a deletion.
-func (l loss) widensOnlyUnreported(before *policy.Set, current *policy.Policy) (widens bool) {
-	if current == nil {
-		return false
-	}
-	after, err := policy.NewSet(*current)
-	if err != nil {
-		return false
-	}
-	for _, x := range slices.Concat(l.state.View.In(current.Namespace), l.state.View.Past(l.now)) { // a job may have no pod
-		applies := len(before.Applying(x))+len(after.Applying(x)) > 0
-		if applies && state.Runs(x) && l.state.Enforces(x) {
-			return false
-		}
-		widens = widens || openedBy(after, x)&^openedBy(before, x) != 0
-	}
-	return widens
 }

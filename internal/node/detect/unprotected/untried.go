@@ -183,7 +183,7 @@ func (w *Watcher) noteUntried(f finding, current *comparison) {
 		w.noteEnforced(f.subject, f.workloads, current.set, w.checked)
 	}
 	l.compared, l.comparedAt = current.set, w.env.Now()
-	clear(w.reads.untried)
+	clear(w.reads.undos)
 
 	// The advice may restore the labels too. Nothing is enforced now for pods with those.
 	relabeled := finding{subject: f.subject, now: protection{mode: policy.Learn}}
@@ -207,13 +207,8 @@ func (w *Watcher) noteUntried(f finding, current *comparison) {
 	}
 }
 
-// enforcesUntried reports whether some undos may block a call that was allowed before a loss.
-func (w *Watcher) enforcesUntried(l loss, undos rewind) bool {
-	set := setWith(l.state.Policies.Set, undos.values)
-	if set == nil {
-		return true
-	}
-
+// enforcesUntried reports whether some undos, which lead to a set, may block a call that was allowed before a loss.
+func (w *Watcher) enforcesUntried(l loss, undos rewind, set *policy.Set) bool {
 	// The undos may revert the first writes of the loss too, such as the deletion of a Deny rule.
 	reverted := map[[2]*policy.Set]*policy.Set{}
 	withoutFirstWrites := func(before, latest *policy.Set) *policy.Set {

@@ -197,7 +197,7 @@ func TestAdviceEnforcesNoUntriedRules(t *testing.T) {
 			r.object("shop/out", "")
 			r.expect("bulkhead undo 3;")
 			r.label("shop", nil)
-		}, "restore it: bulkhead undo 4 && bulkhead undo 3;"},
+		}, "restore it: bulkhead undo 3 && bulkhead undo 4;"},
 		"a permission that shortly preceded the loss is deleted": {func(r *rig) {
 			r.command("shop/more", allowWeb)
 			r.label("shop", alert)

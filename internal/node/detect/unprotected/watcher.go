@@ -11,7 +11,8 @@
 //   - findings.go decides which differences are reported, episodes.go groups them into alerts, and text.go words those;
 //   - remedies.go chooses the commands that an alert suggests, and remedies_text.go explains them;
 //   - undo.go finds the changes whose undo restores a loss, and rewind.go decides whether they can still be undone;
-//   - bystanders.go finds the services that such an undo concerns too, but that the alert does not name;
+//   - undo_scope.go decides which edits of such a change may be reverted;
+//   - bystanders.go finds all pods that those undos concern, and undo_order.go orders the undos so that no call breaks;
 //   - untried.go keeps the advice from enforcing policies that were edited with the loss, or after it, and
 //     comparison.go compares them;
 //   - missed_edits.go detects edits that no daemon has seen;
@@ -266,7 +267,8 @@ func (w *Watcher) followQueue() (s *state.State, watches bool) {
 	if len(queue) > 0 {
 		w.reads.history = nil
 		clear(w.reads.managers)
-		clear(w.reads.untried)
+		clear(w.reads.populations)
+		clear(w.reads.undos)
 	}
 	if !w.load(s) {
 		return s, false

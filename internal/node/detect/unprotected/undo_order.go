@@ -1,0 +1,113 @@
+package unprotected
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
+	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/advice"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// undo is one command of an alert.
+type undo struct {
+	advice  advice.Advice
+	reverts edits
+	isCause bool // of the loss; otherwise it only restores permissions
+}
+
+// undos are run from the first to the last.
+type undos []undo
+
+func (list undos) advice() (out []advice.Advice) {
+	for _, u := range list {
+		out = append(out, u.advice)
+	}
+	return out
+}
+
+// values returns the policies and modes that the undos leave.
+func (list undos) values() map[api.PolicyName]string {
+	values := map[api.PolicyName]string{}
+	for _, u := range list {
+		for _, w := range u.reverts.writes() {
+			values[w.PolicyName] = w.before
+		}
+	}
+	return values
+}
+
+func (list undos) namespaces() (names []string) {
+	for _, u := range list {
+		names = append(names, u.reverts.namespaces()...)
+	}
+	return names
+}
+
+// applyTo returns the state after the undos, or nil if its policies are invalid.
+func (list undos) applyTo(s *state.State) *state.State {
+	values := list.values()
+	set := setWith(s.Policies.Set, values)
+	if set == nil {
+		return nil
+	}
+
+	after := *s.WithSet(set)
+	after.Modes = s.Modes.UnderSet(set)
+	for name, value := range values {
+		if name.Kind != "" {
+			continue
+		}
+		modes := map[string]policy.Mode{}
+		maps.Copy(modes, after.Modes.Labels[name.Namespace])
+		if mode, err := policy.ParseMode(value); err == nil {
+			modes[name.Name] = mode
+		} else {
+			delete(modes, name.Name)
+		}
+		after.Modes = after.Modes.WithLabels(name.Namespace, modes)
+	}
+	return &after
+}
+
+// waitsFor reports whether an undo would conflict with a later change that another one reverts.
+func (u undo) waitsFor(other undo) bool {
+	values := undos{other}.values()
+	return other.advice.Change > u.advice.Change && slices.ContainsFunc(u.reverts.writes(), func(w write) bool {
+		_, isShared := values[w.PolicyName]
+		return isShared
+	})
+}
+
+// inSafeOrder orders some undos, which are given newest first, so that no call breaks between two of them. It returns nil if it
+// finds no such order, as for two policies that each isolate a pod. pods are those to which the undos return protection.
+func (list undos) inSafeOrder(now, final *state.State, pods []*identity.Workload) (done undos) {
+	isHarmless := func(steps undos) bool {
+		between := steps.applyTo(now)
+		if between == nil {
+			return false
+		}
+		c := newComparison(now.View, between.Policies.Set)
+		return !slices.ContainsFunc(regaining(now, between, pods), func(f finding) bool {
+			return c.narrows([]enforcement{{set: final.Policies.Set}}, f)
+		})
+	}
+
+	// Permissions come first and modes last, because each policy is harmless until its mode returns.
+	rest := slices.SortedStableFunc(slices.Values(list), func(a, b undo) int {
+		return cmp.Or(ordered.CompareBool(len(a.reverts.modes) > 0, len(b.reverts.modes) > 0), ordered.CompareBool(a.isCause, b.isCause))
+	})
+	for len(rest) > 1 {
+		i := slices.IndexFunc(rest, func(u undo) bool { return !slices.ContainsFunc(rest, u.waitsFor) && isHarmless(append(done, u)) })
+		if i < 0 {
+			return nil
+		}
+		done = append(done, rest[i])
+		rest = slices.Delete(rest, i, i+1)
+	}
+	return append(done, rest...)
+}

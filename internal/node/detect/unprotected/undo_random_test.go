@@ -1,0 +1,243 @@
+package unprotected_test
+
+import (
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/alert"
+	"github.com/bulkhead-firewall/bulkhead/internal/testkit/testseed"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/advice"
+)
+
+// setting is a policy for ingress, or the mode of the namespace. The zero value is an absent one.
+type setting struct {
+	exists   bool
+	app      string // empty for all
+	isolates bool
+	port     int // 0 for none
+}
+
+const modeSetting = "mode"
+
+func (s setting) spec() string {
+	if !s.exists {
+		return ""
+	}
+	text := "podSelector: {}"
+	if s.app != "" {
+		text = "podSelector: {matchLabels: {app: " + s.app + "}}"
+	}
+	text += map[bool]string{true: ", policyTypes: [Ingress]", false: ", isolate: false"}[s.isolates]
+	if s.port != 0 {
+		text += fmt.Sprintf(", ingress: [{ports: [{port: %d}]}]", s.port)
+	}
+	return text
+}
+
+// settings is a model of the namespace shop that shares no code with the product.
+type settings map[string]setting
+
+// call is one from anywhere to a service.
+type call struct {
+	app  string
+	port int
+}
+
+func (all settings) passes(c call) bool {
+	isolated := false
+	for name, s := range all {
+		if name != modeSetting && s.exists && (s.app == "" || s.app == c.app) {
+			if s.port == c.port {
+				return true
+			}
+			isolated = isolated || s.isolates
+		}
+	}
+	return !isolated || !all[modeSetting].exists
+}
+
+// team edits the namespace shop with another tool. Only shop/db always runs.
+type team struct {
+	*rig
+	random  *rand.Rand
+	current settings
+	before  map[uint64]settings    // the values that each change has replaced
+	blocked map[call]time.Duration // has the calls that passed at first
+	runs    map[string]bool
+	steps   []string
+}
+
+var teamApps = []string{"db", "web", "job"}
+
+// newTeam gives each service up to a number of policies.
+func newTeam(t *testing.T, random *rand.Rand, policies int) *team {
+	m := &team{
+		rig: newRig(t, inKubernetes), random: random,
+		current: settings{}, before: map[uint64]settings{}, blocked: map[call]time.Duration{}, runs: map[string]bool{},
+	}
+	m.toggle("db")
+	m.set("closed", setting{exists: random.IntN(4) > 0, isolates: true})
+	for _, app := range teamApps {
+		for i := range random.IntN(policies + 1) {
+			m.set(fmt.Sprint(app, "-", i), setting{true, app, random.IntN(2) == 0, 80 + i})
+			m.blocked[call{app, 80 + i}] = 0
+		}
+	}
+	m.set(modeSetting, setting{exists: true})
+
+	for _, app := range teamApps[1:] {
+		switch random.IntN(4) {
+		case 0: // it has never run
+		case 1:
+			m.steps = append(m.steps, app+" is pending")
+			m.pending("shop", app)
+		case 2:
+			m.toggle(app)
+			m.pass(time.Minute)
+			m.toggle(app)
+		default:
+			m.toggle(app)
+		}
+	}
+	m.pass(time.Minute)
+	return m
+}
+
+func (m *team) toggle(app string) {
+	m.runs[app] = !m.runs[app]
+	m.steps = append(m.steps, fmt.Sprint(app, " runs: ", m.runs[app]))
+	if m.runs[app] {
+		m.run("shop/" + app)
+	} else {
+		m.end("shop/" + app)
+	}
+}
+
+func (m *team) set(name string, s setting) {
+	if m.current[name] == s || !s.exists && !m.current[name].exists {
+		return
+	}
+	switch {
+	case name != modeSetting:
+		m.object("shop/"+name, s.spec())
+	case s.exists:
+		m.label("shop", enforce)
+	default:
+		m.label("shop", nil)
+	}
+
+	number := m.changes[0].Number
+	if m.before[number] == nil {
+		m.before[number] = settings{}
+	}
+	if _, isKnown := m.before[number][name]; !isKnown {
+		m.before[number][name] = m.current[name]
+	}
+	m.current[name] = s
+	m.steps = append(m.steps, fmt.Sprintf("change %d: %s is %v", number, name, s))
+}
+
+// step makes one edit, or starts or stops a service.
+func (m *team) step(mayNarrow bool) {
+	names := slices.Sorted(maps.Keys(m.current))
+	name := names[m.random.IntN(len(names))]
+	switch s, draw := m.current[name], m.random.IntN(10); {
+	case draw < 2:
+		m.toggle(teamApps[1+draw])
+	case draw == 2 && s.port != 0 && mayNarrow:
+		s.port += 10
+		m.set(name, s)
+	default:
+		m.set(name, setting{})
+	}
+}
+
+// wait lets time pass, and tries the advice of each open alert after each check.
+func (m *team) wait(d time.Duration) {
+	m.steps = append(m.steps, fmt.Sprint("wait ", d))
+	for end := m.now.Add(d); m.now.Before(end); {
+		pause := min(end.Sub(m.now), 5*time.Second)
+		m.watcher.Check(m.t.Context())
+		m.now = m.now.Add(pause)
+		for c := range m.blocked {
+			if !m.current.passes(c) {
+				m.blocked[c] += pause
+			}
+		}
+		for _, a := range m.alerts {
+			if a.Details.Acked.IsZero() {
+				m.try(a.Details.Advice)
+			}
+		}
+	}
+}
+
+// try fails if a call breaks after any command of a list. A call that was blocked for some time was not in use.
+func (m *team) try(list []advice.Advice) {
+	after := maps.Clone(m.current)
+	for _, x := range list {
+		if x.Purpose != advice.Undo {
+			continue
+		}
+		maps.Copy(after, m.before[x.Change])
+		for c, blocked := range m.blocked {
+			if blocked < 10*time.Second && m.current.passes(c) && !after.passes(c) {
+				m.t.Fatalf("%v is blocked after %q of %v; the steps were:\n%s", c, x.Command, list, strings.Join(m.steps, "\n"))
+			}
+		}
+	}
+}
+
+func (m *team) play(mayNarrow bool) {
+	pauses := []time.Duration{0, time.Second, time.Second, 5 * time.Second, 20 * time.Second, time.Minute}
+	for range 6 {
+		m.step(mayNarrow)
+		m.wait(pauses[m.random.IntN(len(pauses))])
+	}
+	m.wait(time.Minute)
+}
+
+// Whatever another tool deletes or narrows, and whichever services run, no suggested undo breaks a call.
+func TestRandomLossesGetHarmlessUndos(t *testing.T) {
+	seed := testseed.Get(t)
+	for run := range uint64(150) {
+		t.Run(fmt.Sprint(run), func(t *testing.T) { newTeam(t, rand.New(rand.NewPCG(seed, run)), 2).play(true) })
+	}
+}
+
+// With one policy for each service, deletions can always be undone in a harmless order, so the undo must not be withheld.
+func TestRandomDeletionsCanBeUndone(t *testing.T) {
+	seed := testseed.Get(t)
+	for run := range uint64(150) {
+		t.Run(fmt.Sprint(run), func(t *testing.T) {
+			m := newTeam(t, rand.New(rand.NewPCG(seed, run)), 1)
+			m.play(false)
+			for range 3 { // one deletion can be in several alerts
+				i := slices.IndexFunc(m.alerts, isOpenLoss)
+				if i < 0 {
+					return
+				}
+				for _, x := range m.alerts[i].Details.Advice {
+					if x.Purpose != advice.Undo {
+						t.Fatalf("got %q, %q, want only undos; the steps were:\n%s", m.alerts[i].Reason, m.alerts[i].Advice, strings.Join(m.steps, "\n"))
+					}
+					for _, name := range slices.Sorted(maps.Keys(m.before[x.Change])) {
+						m.set(name, m.before[x.Change][name])
+					}
+					m.now = m.now.Add(time.Second)
+				}
+				m.wait(time.Minute)
+			}
+			if slices.ContainsFunc(m.alerts, isOpenLoss) {
+				t.Fatalf("an alert is still open; the steps were:\n%s", strings.Join(m.steps, "\n"))
+			}
+		})
+	}
+}
+
+func isOpenLoss(a alert.Alert) bool { return a.Severity == alert.High && a.Details.Acked.IsZero() }
