@@ -20,6 +20,9 @@ func init() {
 	// Another tool lowers the mode, and narrows the policies too.
 	actions["lose-narrowed"] = &action{name: "lose-narrowed", args: "PROJECT", take: (*player).loseNarrowed}
 
+	// Another tool deletes the policies of a project in separate changes, while its jobs have no pod.
+	actions["lose-in-turn"] = &action{name: "lose-in-turn", args: "PROJECT forward|backward [undone]", take: (*player).loseInTurn}
+
 	// One pod of a service has a stricter policy, and runs alone while the other is replaced. Then it loses that policy.
 	actions["replace-weaker"] = &action{name: "replace-weaker", args: "SERVICE", take: (*player).replaceWeaker}
 }
@@ -37,6 +40,10 @@ func (g *generator) losses(d dice) []string {
 	if d.IntN(4) == 0 {
 		g.met("lose-narrowed")
 		steps = append(steps, "lose-narrowed "+projects[0])
+	}
+	if d.IntN(3) == 0 {
+		g.met("lose-in-turn")
+		steps = append(steps, "lose-in-turn "+projects[0]+" "+d.pick("forward", "backward"))
 	}
 	return steps
 }
@@ -182,11 +189,9 @@ func (c *cluster) removeProtection(project, what string) {
 	}
 
 	removes := func(kind string) bool { return what == kind || what == "namespace" }
-	for _, kind := range policyTypes {
-		for _, o := range c.api.list(kind[0], kind[1]) {
-			if removes("policy") && metadataOf(o)["namespace"] == project {
-				c.api.remove(o)
-			}
+	if removes("policy") {
+		for _, o := range c.policiesOf(project) {
+			c.api.remove(o)
 		}
 	}
 
@@ -202,13 +207,11 @@ func (c *cluster) removeProtection(project, what string) {
 // commitWrongSelectors lets Helm adopt the policies of a project and mistype their selectors. revert restores the objects.
 func (c *cluster) commitWrongSelectors(project string) (revert func()) {
 	commit := func(release, typo any) {
-		for _, kind := range policyTypes {
-			for _, o := range filter(c.api.list(kind[0], kind[1]), func(o object) bool { return metadataOf(o)["namespace"] == project }) {
-				c.api.mergePatch(o, toJSON(object{
-					"metadata": object{"annotations": object{"meta.helm.sh/release-name": release}},
-					"spec":     object{"podSelector": object{"matchLabels": object{"typo": typo}}},
-				}))
-			}
+		for _, o := range c.policiesOf(project) {
+			c.api.mergePatch(o, toJSON(object{
+				"metadata": object{"annotations": object{"meta.helm.sh/release-name": release}},
+				"spec":     object{"podSelector": object{"matchLabels": object{"typo": typo}}},
+			}))
 		}
 	}
 	commit(project, "true")
@@ -225,20 +228,18 @@ func (c *cluster) allowEveryPod(project string) (revert func()) {
 // editRules replaces the rules of each isolated direction in a project. peers is the name of that field of a rule.
 func (c *cluster) editRules(project string, edit func(peers string, rules []any) []any) (revert func()) {
 	var reverts []func()
-	for _, kind := range policyTypes {
-		for _, o := range filter(c.api.list(kind[0], kind[1]), func(o object) bool { return metadataOf(o)["namespace"] == project }) {
-			spec, _ := o["spec"].(object)
-			types, _ := spec["policyTypes"].([]any)
-			before, after := object{}, object{}
-			for direction, peers := range map[string]string{"Ingress": "from", "Egress": "to"} {
-				if field := strings.ToLower(direction); slices.Contains(types, any(direction)) {
-					rules, _ := spec[field].([]any)
-					before[field], after[field] = rules, edit(peers, rules)
-				}
+	for _, o := range c.policiesOf(project) {
+		spec, _ := o["spec"].(object)
+		types, _ := spec["policyTypes"].([]any)
+		before, after := object{}, object{}
+		for direction, peers := range map[string]string{"Ingress": "from", "Egress": "to"} {
+			if field := strings.ToLower(direction); slices.Contains(types, any(direction)) {
+				rules, _ := spec[field].([]any)
+				before[field], after[field] = rules, edit(peers, rules)
 			}
-			c.api.mergePatch(o, toJSON(object{"spec": after}))
-			reverts = append(reverts, func() { c.api.mergePatch(o, toJSON(object{"spec": before})) })
 		}
+		c.api.mergePatch(o, toJSON(object{"spec": after}))
+		reverts = append(reverts, func() { c.api.mergePatch(o, toJSON(object{"spec": before})) })
 	}
 	return func() {
 		for _, revert := range reverts {
