@@ -9,28 +9,40 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
-	"github.com/bulkhead-firewall/bulkhead/internal/rules/effect"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// An undo restores a default deny or a mode for every pod that it selects, also for those that its alert does not name. These
-// bystanders may be stopped, not yet due, or in another alert, or they may never have run. Their permissions must return too, or
-// their calls would break.
+// An undo restores a default deny, a Deny rule or a mode for every pod that it selects, also for those that its alert does not
+// name. These bystanders may be stopped, new, not yet due, or in another alert. Their permissions must return too, or their calls
+// would break.
 
-// population has a workload for each kind of pod that some policies tell apart, by namespace. It includes stand-ins for stopped
-// services and for the labels that selectors name.
+// population has the known pods that policies can tell apart, by namespace. It includes stand-ins for stopped services, and for the
+// absent groups of a service.
 type population map[string][]*identity.Workload
 
-// populationOf returns the pods that the policies before and after a loss tell apart.
-func (w *Watcher) populationOf(l loss) population {
-	if w.reads.populations[l.before] == nil {
-		pods := population{}
-		for _, p := range effect.NewUniverse(l.state.View, l.before, l.state.Policies.Set).Pods {
-			pods[p.Workload.Namespace] = append(pods[p.Workload.Namespace], p.Workload)
-		}
-		w.reads.populations[l.before] = pods
+// populationOf returns the known pods. It finds them once for each check.
+func (w *Watcher) populationOf(s *state.State) population {
+	if w.reads.population != nil {
+		return w.reads.population
 	}
-	return w.reads.populations[l.before]
+
+	var order []subject
+	services := members{}
+	for _, x := range slices.Concat(s.View.Workloads, s.View.Past(w.checked)) {
+		sub := subject{Service: x.Service}
+		known := services[sub]
+		if x.HostNetwork || len(known) > 0 && known[len(known)-1].SameLabels(x) {
+			continue
+		}
+		if services[sub] = append(known, x); len(known) == 0 {
+			order = append(order, sub)
+		}
+	}
+	w.reads.population = population{}
+	for _, sub := range order {
+		w.reads.population[sub.Namespace] = append(w.reads.population[sub.Namespace], w.records[sub].withStandIns(services[sub])...)
+	}
+	return w.reads.population
 }
 
 // in returns the pods of some namespaces. The empty name, which is that of a cluster-wide policy, stands for all.
@@ -44,27 +56,42 @@ func (p population) in(namespaces ...string) (pods []*identity.Workload) {
 	return pods
 }
 
-// regaining returns a finding for each pod that has more protection in a later state.
-func regaining(now, later *state.State, pods []*identity.Workload) (list []finding) {
+// restrictedBy returns a finding for each pod that a later state restricts further. It has lost the parts that it gains there,
+// and the isolation of each direction for which it gets another Deny rule.
+func restrictedBy(now, later *state.State, pods []*identity.Workload) (list []finding) {
+	denies := func(r policy.Rule) bool { return r.Action == policy.ActionDeny }
 	for _, x := range pods {
 		f := finding{subject: subject{Service: x.Service}, workloads: []*identity.Workload{x}}
+		then := protectionOf(later, f.subject, x)
+		if then.active() == 0 {
+			continue
+		}
+
 		f.now = protectionOf(now, f.subject, x)
-		if f.lost = protectionOf(later, f.subject, x).active() &^ f.now.active(); f.lost != 0 {
-			f.lostBy = map[*identity.Workload]parts{x: f.lost}
+		f.lost = then.active() &^ f.now.active()
+		for d, side := range sides {
+			isNewDenial := func(p *policy.Policy) bool {
+				return slices.ContainsFunc(p.Rules(d), denies) && !slices.Contains(now.Policies.Set.About(x, d), p)
+			}
+			if slices.ContainsFunc(later.Policies.Set.About(x, d), isNewDenial) {
+				f.lost |= side.isolated
+			}
+		}
+		if f.lost != 0 {
 			list = append(list, f)
 		}
 	}
 	return list
 }
 
-// bystandersOf returns the pods to which some undos return protection, except for those of deleted services.
-func (w *Watcher) bystandersOf(ctx context.Context, l loss, steps undos, after *state.State) []finding {
+// restrictedByUndos returns the pods that some undos restrict, named or not, except for those of deleted services.
+func (w *Watcher) restrictedByUndos(ctx context.Context, l loss, steps undos, after *state.State) []finding {
 	ctx, cancel := context.WithTimeout(ctx, journalWait)
 	defer cancel()
 
-	return slices.DeleteFunc(regaining(l.state, after, w.populationOf(l).in(steps.namespaces()...)), func(f finding) bool {
-		x := l.state.View.Workload(f.workloads[0].ID)
-		return (x == nil || !w.counts(l.state, x)) && w.isDeleted(ctx, l.state, f.subject)
+	return slices.DeleteFunc(restrictedBy(l.state, after, l.pods.in(steps.namespaces()...)), func(f finding) bool {
+		runs := func(x *identity.Workload) bool { return x.Service == f.Service && w.counts(l.state, x) }
+		return !runs(f.workloads[0]) && w.isDeleted(ctx, l.state, f.subject) && !slices.ContainsFunc(l.state.View.In(f.Namespace), runs)
 	})
 }
 
@@ -79,12 +106,4 @@ func (w *Watcher) enforcedBefore(l loss, namespace string) []enforcement {
 		return all[:2]
 	}
 	return all[:min(len(all), 1)]
-}
-
-// setBefore returns the first of the policies that enforcedBefore returns, or else the current ones.
-func (w *Watcher) setBefore(l loss) *policy.Set {
-	if all := w.enforcedBefore(l, ""); len(all) > 0 {
-		return all[0].set
-	}
-	return l.state.Policies.Set
 }

@@ -127,8 +127,8 @@ func (w *Watcher) warn(texts []string) {
 func essenceOf(a alert.Alert) string {
 	text := a.Reason
 	for _, x := range a.Details.Advice {
-		text += fmt.Sprint(" ", x.Purpose, x.Change)
-		if x.Purpose == advice.Relabel { // it names a pod or a controller
+		text += " " + string(x.Purpose)
+		if x.Purpose != advice.Quarantine { // that one has the remaining time
 			text += x.Command
 		}
 	}

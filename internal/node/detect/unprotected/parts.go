@@ -122,7 +122,7 @@ func protectionOf(s *state.State, sub subject, workloads ...*identity.Workload) 
 	p := protection{^quarantined, policy.Enforce}
 	for _, w := range workloads {
 		p.written &= partsBy(s.Policies.Set, w)
-		p.mode = min(p.mode, modeOf(s, w))
+		p.mode = min(p.mode, modeOf(s.Modes, w))
 	}
 	return p
 }
@@ -130,6 +130,6 @@ func protectionOf(s *state.State, sub subject, workloads ...*identity.Workload) 
 // carriesMode reports whether a policy enforces the workloads that it selects.
 func carriesMode(p *policy.Policy) bool { return p.WorkloadMode() == policy.Enforce }
 
-func modeOf(s *state.State, w *identity.Workload) policy.Mode {
-	return s.Modes.ModeOf(identity.Peer{Kind: identity.Pod, Workload: w})
+func modeOf(modes *state.Modes, w *identity.Workload) policy.Mode {
+	return modes.ModeOf(identity.Peer{Kind: identity.Pod, Workload: w})
 }

@@ -14,7 +14,6 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/restart"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/advice"
-	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
 // rereadEvery limits the load on the API server and the disk, because an alert can stay open for weeks.
@@ -26,8 +25,8 @@ type reads struct {
 	history     *api.ObjectHistory         // nil after any change
 	controllers map[string]controllers     // by namespace
 	managers    map[api.PolicyEdit]string  // empty after any change
-	populations map[*policy.Set]population // by the policies before a loss; likewise
 	undos       map[string][]advice.Advice // the results of checkedUndos, by services and undos; likewise
+	population  population                 // nil between two checks
 }
 
 // controllers are those of a namespace.
@@ -40,7 +39,7 @@ type controllers struct {
 func (r *reads) expire(now time.Time) {
 	if !now.Before(r.until) {
 		*r = reads{until: now.Add(rereadEvery), controllers: map[string]controllers{}, managers: map[api.PolicyEdit]string{}}
-		r.populations, r.undos = map[*policy.Set]population{}, map[string][]advice.Advice{}
+		r.undos = map[string][]advice.Advice{}
 	}
 }
 

@@ -99,7 +99,7 @@ func (g grouping) isTooLarge() bool {
 func areAlike(s *state.State, workloads []*identity.Workload) bool {
 	first, set := workloads[0], s.Policies.Set
 	return !slices.ContainsFunc(workloads[1:], func(x *identity.Workload) bool {
-		return modeOf(s, x) != modeOf(s, first) || !slices.Equal(set.Applying(x), set.Applying(first))
+		return modeOf(s.Modes, x) != modeOf(s.Modes, first) || !slices.Equal(set.Applying(x), set.Applying(first))
 	})
 }
 

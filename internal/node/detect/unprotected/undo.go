@@ -3,6 +3,7 @@ package unprotected
 import (
 	"cmp"
 	"context"
+	"crypto/sha256"
 	"fmt"
 	"slices"
 	"time"
@@ -13,7 +14,6 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/advice"
-	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -22,8 +22,8 @@ type loss struct {
 	state    *state.State
 	findings []finding
 
-	before     *policy.Set // the policies until it began
-	bystanders []finding   // one for each pod to which the undos return protection
+	pods       population
+	restricted map[*identity.Workload]bool // those of them whose deleted policies must return
 }
 
 // undoing returns the commands that revert the changes behind a loss. It returns nil unless they restore all of it, revert
@@ -32,9 +32,9 @@ func (w *Watcher) undoing(ctx context.Context, l loss) []advice.Advice {
 	if len(l.findings) == 0 || len(l.findings) <= maxNamed && !slices.ContainsFunc(l.findings, l.needsUndo) {
 		return nil
 	}
-	l.before = w.setBefore(l)
+	l.pods, l.restricted = w.populationOf(l.state), map[*identity.Workload]bool{}
 
-	// Restoring the policies of a bystander can add another.
+	// Restoring the policies of one pod can restrict another.
 	for read := (journals{}); ; {
 		steps, later := w.undosFor(ctx, read, l)
 		if len(steps) == 0 || len(steps) > maxNamed { // a part of them could restore an isolation without its permissions
@@ -44,38 +44,48 @@ func (w *Watcher) undoing(ctx context.Context, l loss) []advice.Advice {
 		if after == nil {
 			return nil
 		}
-		if all := w.bystandersOf(ctx, l, steps, after); len(all) > len(l.bystanders) {
-			l.bystanders = all
-			continue
-		}
 
-		key := fmt.Sprint(storedNames(l.findings), storedNames(l.bystanders), steps.advice())
-		if _, isKnown := w.reads.undos[key]; !isKnown {
-			w.reads.undos[key] = w.checkedUndos(l, steps, later, after)
+		known, restricted := len(l.restricted), w.restrictedByUndos(ctx, l, steps, after)
+		for _, f := range restricted {
+			l.restricted[f.workloads[0]] = true
 		}
-		return slices.Clone(w.reads.undos[key])
+		switch {
+		case len(l.restricted) > known:
+		case slices.ContainsFunc(steps, func(u undo) bool { return u.isPartial }):
+			return nil
+		default:
+			return w.checkedUndos(l, restricted, steps, later, after)
+		}
 	}
 }
 
-// checkedUndos returns the commands of some undos, or nil if they may break a call.
-func (w *Watcher) checkedUndos(l loss, steps undos, later rewind, after *state.State) []advice.Advice {
-	if w.enforcesUntried(l, later, after.Policies.Set) {
-		return nil
+// checkedUndos returns the commands of some undos, or nil if they may break a call. The comparison is costly, so it is kept.
+func (w *Watcher) checkedUndos(l loss, restricted []finding, steps undos, later rewind, after *state.State) []advice.Advice {
+	digest := sha256.New()
+	fmt.Fprintln(digest, storedNames(l.findings), steps.advice())
+	for _, f := range restricted {
+		fmt.Fprintln(digest, f.Service, f.workloads[0].Labels)
 	}
-	var pods []*identity.Workload
-	for _, f := range slices.Concat(l.findings, l.bystanders) {
-		pods = append(pods, f.workloads...)
+	key := string(digest.Sum(nil))
+
+	list, isKnown := w.reads.undos[key]
+	if !isKnown && !w.enforcesUntried(l, restricted, later, after.Policies.Set) {
+		list = steps.inSafeOrder(l.state, after, l.pods.in(steps.namespaces()...)).advice()
 	}
-	return steps.inSafeOrder(l.state, after, pods).advice()
+	w.reads.undos[key] = list
+	return slices.Clone(list)
 }
 
-// undosFor returns the undos that end a loss and restore the deleted policies of its bystanders, newest first, and their result.
+// undosFor returns the undos that end a loss and restore the deleted policies of the restricted pods, newest first, and their result.
 func (w *Watcher) undosFor(ctx context.Context, read journals, l loss) (undos, rewind) {
 	began := slices.MinFunc(l.findings, func(a, b finding) int { return a.began.Compare(b.began) }).began
 
 	var concerned []string
-	for _, f := range slices.Concat(l.findings, l.bystanders) {
+	for _, f := range l.findings {
 		concerned = append(concerned, f.Namespace)
+	}
+	for x := range l.restricted {
+		concerned = append(concerned, x.Namespace)
 	}
 
 	var undone, settled edits // the edits that the advice reverts, and those that must stay or need no undo
@@ -83,14 +93,14 @@ func (w *Watcher) undosFor(ctx context.Context, read journals, l loss) (undos, r
 	later := newRewind(l.state.Policies.Set)
 	for _, c := range w.changesIn(ctx, read, concerned...) {
 		// A policy that only allows may be deleted shortly before the one that isolates. Without it, calls would break.
-		if c.time.Before(began.Add(-sameCause)) {
+		if began.Sub(c.time) >= sameCause {
 			break
 		}
 		settled.add(c.byCommands)
 		later.keep(c.byCommands)
 		restored, inEffect := c.byTools.where(func(_ int, w write) bool { return later.isRestored(w) })
 		settled.add(restored)
-		part, rest := l.split(inEffect, later)
+		part, rest := l.split(inEffect, c.time, later)
 		if slices.ContainsFunc(part.writes(), later.losesReplacement) {
 			return nil, later // the policy could return only after that undo, and its calls would be blocked until then
 		}
@@ -100,26 +110,14 @@ func (w *Watcher) undosFor(ctx context.Context, read journals, l loss) (undos, r
 			continue
 		}
 
-		line, reverted, kept := command.Undo(c.number), c.byTools, edits{}
-		if others := w.unrelated(l, rest).namespaces(); len(others) > 0 {
-			namespaces := part.namespaces()
-			if len(namespaces) > 1 || namespaces[0] == "" || slices.Contains(others, namespaces[0]) {
-				return nil, later
-			}
-			line = line.In(namespaces[0])
-			reverted, kept = c.byTools.where(func(_ int, w write) bool { return w.Namespace == namespaces[0] })
-		}
-		if !later.revert(reverted) {
+		step, kept := w.undoOf(l, c, part, rest)
+		if !later.revert(step.reverts) {
 			return nil, later
 		}
 		later.keep(kept)
 		undone.add(open)
-
-		steps = append(steps, undo{
-			advice:  advice.Advice{Command: line.String(), Purpose: advice.Undo, Change: c.number},
-			reverts: reverted,
-			isCause: slices.ContainsFunc(l.findings, func(f finding) bool { return f.isCausedBy(open) }),
-		})
+		step.isCause = slices.ContainsFunc(l.findings, func(f finding) bool { return f.isCausedBy(open) })
+		steps = append(steps, step)
 	}
 
 	remains := func(c cause) bool { return !c.overlaps(undone) && !c.overlaps(settled) }

@@ -18,6 +18,9 @@ type undo struct {
 	advice  advice.Advice
 	reverts edits
 	isCause bool // of the loss; otherwise it only restores permissions
+
+	// isPartial is set if the command would also revert edits that must stay. Another undo may turn out to need those.
+	isPartial bool
 }
 
 // undos are run from the first to the last.
@@ -84,7 +87,7 @@ func (u undo) waitsFor(other undo) bool {
 }
 
 // inSafeOrder orders some undos, which are given newest first, so that no call breaks between two of them. It returns nil if it
-// finds no such order, as for two policies that each isolate a pod. pods are those to which the undos return protection.
+// finds no such order, as for two policies that each isolate a pod.
 func (list undos) inSafeOrder(now, final *state.State, pods []*identity.Workload) (done undos) {
 	isHarmless := func(steps undos) bool {
 		between := steps.applyTo(now)
@@ -92,7 +95,7 @@ func (list undos) inSafeOrder(now, final *state.State, pods []*identity.Workload
 			return false
 		}
 		c := newComparison(now.View, between.Policies.Set)
-		return !slices.ContainsFunc(regaining(now, between, pods), func(f finding) bool {
+		return !slices.ContainsFunc(restrictedBy(now, between, pods), func(f finding) bool {
 			return c.narrows([]enforcement{{set: final.Policies.Set}}, f)
 		})
 	}

@@ -20,6 +20,8 @@ type setting struct {
 	app      string // empty for all
 	isolates bool
 	port     int // 0 for none
+	denies   bool
+	priority int
 }
 
 const modeSetting = "mode"
@@ -34,7 +36,8 @@ func (s setting) spec() string {
 	}
 	text += map[bool]string{true: ", policyTypes: [Ingress]", false: ", isolate: false"}[s.isolates]
 	if s.port != 0 {
-		text += fmt.Sprintf(", ingress: [{ports: [{port: %d}]}]", s.port)
+		action := map[bool]string{true: "Deny", false: "Allow"}[s.denies]
+		text += fmt.Sprintf(", priority: %d, ingress: [{action: %s, ports: [{port: %d}]}]", s.priority, action, s.port)
 	}
 	return text
 }
@@ -49,16 +52,17 @@ type call struct {
 }
 
 func (all settings) passes(c call) bool {
-	isolated := false
+	var isolated bool
+	var first setting // that has a rule for the call
 	for name, s := range all {
 		if name != modeSetting && s.exists && (s.app == "" || s.app == c.app) {
-			if s.port == c.port {
-				return true
+			if s.port == c.port && (!first.exists || s.priority < first.priority) {
+				first = s
 			}
 			isolated = isolated || s.isolates
 		}
 	}
-	return !isolated || !all[modeSetting].exists
+	return !all[modeSetting].exists || !first.denies && (first.exists || !isolated)
 }
 
 // team edits the namespace shop with another tool. Only shop/db always runs.
@@ -68,13 +72,13 @@ type team struct {
 	current settings
 	before  map[uint64]settings    // the values that each change has replaced
 	blocked map[call]time.Duration // has the calls that passed at first
-	runs    map[string]bool
+	runs    map[string]bool        // has the services that have had a pod
 	steps   []string
 }
 
 var teamApps = []string{"db", "web", "job"}
 
-// newTeam gives each service up to a number of policies.
+// newTeam gives each service up to a number of policies. With several, a Deny rule may lie between their priorities.
 func newTeam(t *testing.T, random *rand.Rand, policies int) *team {
 	m := &team{
 		rig: newRig(t, inKubernetes), random: random,
@@ -84,11 +88,15 @@ func newTeam(t *testing.T, random *rand.Rand, policies int) *team {
 	m.set("closed", setting{exists: random.IntN(4) > 0, isolates: true})
 	for _, app := range teamApps {
 		for i := range random.IntN(policies + 1) {
-			m.set(fmt.Sprint(app, "-", i), setting{true, app, random.IntN(2) == 0, 80 + i})
+			m.set(fmt.Sprint(app, "-", i), setting{exists: true, app: app, isolates: random.IntN(2) == 0, port: 80 + i, priority: 10 + 20*random.IntN(2)})
 			m.blocked[call{app, 80 + i}] = 0
 		}
 	}
+	if policies > 1 && random.IntN(2) == 0 {
+		m.set("guard", setting{exists: true, isolates: random.IntN(2) == 0, port: 80, denies: true, priority: 20})
+	}
 	m.set(modeSetting, setting{exists: true})
+	maps.DeleteFunc(m.blocked, func(c call, _ time.Duration) bool { return !m.current.passes(c) })
 
 	for _, app := range teamApps[1:] {
 		switch random.IntN(4) {
@@ -96,6 +104,7 @@ func newTeam(t *testing.T, random *rand.Rand, policies int) *team {
 		case 1:
 			m.steps = append(m.steps, app+" is pending")
 			m.pending("shop", app)
+			m.runs[app] = false
 		case 2:
 			m.toggle(app)
 			m.pass(time.Minute)
@@ -177,7 +186,8 @@ func (m *team) wait(d time.Duration) {
 	}
 }
 
-// try fails if a call breaks after any command of a list. A call that was blocked for some time was not in use.
+// try fails if a call breaks after any command of a list. A call was not in use if it was blocked for some time, or if its
+// service has never had a pod.
 func (m *team) try(list []advice.Advice) {
 	after := maps.Clone(m.current)
 	for _, x := range list {
@@ -186,7 +196,8 @@ func (m *team) try(list []advice.Advice) {
 		}
 		maps.Copy(after, m.before[x.Change])
 		for c, blocked := range m.blocked {
-			if blocked < 10*time.Second && m.current.passes(c) && !after.passes(c) {
+			_, isKnown := m.runs[c.app]
+			if isKnown && blocked < 10*time.Second && m.current.passes(c) && !after.passes(c) {
 				m.t.Fatalf("%v is blocked after %q of %v; the steps were:\n%s", c, x.Command, list, strings.Join(m.steps, "\n"))
 			}
 		}

@@ -24,6 +24,7 @@ const keepEnforced = 24 * time.Hour
 // enforcement has the policies that were enforced for a service before it lost some parts.
 type enforcement struct {
 	set       *policy.Set
+	modes     *state.Modes // at that time; nil if this daemon has not seen the loss begin
 	until     time.Time
 	lost      parts                     // already at that time, so the set says nothing about them
 	isLatest  bool                      // it has the recent changes, which may be the first writes of the loss
@@ -54,7 +55,7 @@ func (w *Watcher) noteEnforced(sub subject, workloads []*identity.Workload, last
 			break
 		}
 		if before.active() != 0 {
-			e = enforcement{set: c.before.Policies.Set, until: c.at, lost: r.Parts &^ before.active()}
+			e = enforcement{set: c.before.Policies.Set, modes: c.before.Modes, until: c.at, lost: r.Parts &^ before.active()}
 			if e.set == last {
 				latest.lost = e.lost
 			}
@@ -208,7 +209,7 @@ func (w *Watcher) noteUntried(f finding, current *comparison) {
 }
 
 // enforcesUntried reports whether some undos, which lead to a set, may block a call that was allowed before a loss.
-func (w *Watcher) enforcesUntried(l loss, undos rewind, set *policy.Set) bool {
+func (w *Watcher) enforcesUntried(l loss, restricted []finding, undos rewind, set *policy.Set) bool {
 	// The undos may revert the first writes of the loss too, such as the deletion of a Deny rule.
 	reverted := map[[2]*policy.Set]*policy.Set{}
 	withoutFirstWrites := func(before, latest *policy.Set) *policy.Set {
@@ -240,12 +241,17 @@ func (w *Watcher) enforcesUntried(l loss, undos rewind, set *policy.Set) bool {
 	}
 
 	// The lapse of a bystander may have begun long ago, for reasons that these undos leave alone.
-	for namespace, list := range byNamespace(l.bystanders) {
+	for namespace, list := range byNamespace(restricted) {
 		if namespace == "" {
 			continue
 		}
 		enforced := w.enforcedBefore(l, namespace)
-		if slices.ContainsFunc(list, func(f finding) bool { return narrows(f, enforced) }) {
+		getsFirstMode := func(f finding) bool { // as when a service has also lost its exception from the mode of its namespace
+			isKnown := len(enforced) > 0 && enforced[0].modes != nil
+			return isKnown && f.now.mode != policy.Enforce && w.records[f.subject].Parts == 0 &&
+				modeOf(enforced[0].modes, f.workloads[0]) != policy.Enforce
+		}
+		if slices.ContainsFunc(list, func(f finding) bool { return getsFirstMode(f) || narrows(f, enforced) }) {
 			return true
 		}
 	}

@@ -247,6 +247,7 @@ func (w *Watcher) Check(ctx context.Context) {
 	found, waiting := w.findings(ctx, s, running)
 	w.edits.store(s.Policies.Set, w.records, w.env.Now())
 	isOpen := w.report(ctx, s, found, listed)
+	w.reads.population = nil
 	w.readOrigins(ctx, s, running)
 	w.settled = nil
 	isObserved := w.version == observed // a record that was written since then may need more
@@ -267,7 +268,6 @@ func (w *Watcher) followQueue() (s *state.State, watches bool) {
 	if len(queue) > 0 {
 		w.reads.history = nil
 		clear(w.reads.managers)
-		clear(w.reads.populations)
 		clear(w.reads.undos)
 	}
 	if !w.load(s) {

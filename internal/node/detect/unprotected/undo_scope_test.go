@@ -1,0 +1,147 @@
+package unprotected_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
+)
+
+// allowing returns the spec of a policy that only allows a port of the pods with some labels.
+func allowing(labels string, port int) string {
+	return fmt.Sprintf("podSelector: {matchLabels: {%s}}, isolate: false, ingress: [{ports: [{port: %d}]}]", labels, port)
+}
+
+// isolating is like allowing, for a policy that isolates the pods too.
+func isolating(labels string, port int) string {
+	return strings.Replace(allowing(labels, port), "isolate: false", "policyTypes: [Ingress]", 1)
+}
+
+// deleteInTurn deletes each policy in a change of its own.
+func (r *rig) deleteInTurn(names string) {
+	for name := range strings.FieldsSeq(names) {
+		r.object(name, "")
+		r.now = r.now.Add(time.Second)
+	}
+}
+
+// The first change of each case has the number 2.
+func TestScopeAndOrderOfUndos(t *testing.T) {
+	const (
+		guard  = "podSelector: {}, policyTypes: [Ingress], priority: 10, ingress: [{action: Deny, ports: [{port: 80}]}]"
+		dbOut  = "podSelector: {matchLabels: {app: db}}, policyTypes: [Egress]"
+		webOut = "podSelector: {matchLabels: {app: web}}, policyTypes: [Egress]"
+		wide   = ", ingress: [{from: [{namespaceSelector: {}}]}]"
+		forNew = "podSelector: {matchLabels: {app: new}}, policyTypes: [Ingress]"
+	)
+	type specs = map[string]string
+	exception, webOwn := allowing("app: web", 80)+", priority: 1", isolating("app: web", 80)
+	inTurn := func(names string) func(*rig) { return func(r *rig) { r.deleteInTurn(names) } }
+	anHourLater := func(edit specs) func(*rig) {
+		return func(r *rig) { r.deleteInTurn("shop/closed"); r.pass(time.Hour); r.objects(edit) }
+	}
+	withUnused := specs{"shop/closed": closeIn, "shop/unused": allowing("app: job", 80)}
+
+	for _, tt := range []struct {
+		name     string
+		policies specs
+		happen   func(*rig)
+		want     string
+	}{
+		{"a Deny rule needs its exception", specs{"shop/guard": guard, "shop/except": exception, "shop/web": webOwn},
+			inTurn("shop/guard shop/except"), "it: bulkhead undo 3 && bulkhead undo 2;"},
+		{"one change deletes both", specs{"shop/guard": guard, "shop/except": exception, "shop/web": webOwn},
+			func(r *rig) { r.objects(specs{"shop/guard": "", "shop/except": ""}) }, "it: bulkhead undo 2;"},
+		{"the exception returns first",
+			specs{"shop/guard": guard, "shop/except": exception, "shop/web": webOwn, "shop/in": closeIn, "shop/out": closeOut},
+			inTurn("shop/except shop/guard shop/out"), "it: bulkhead undo 2 && bulkhead undo 3 && bulkhead undo 4;"},
+		{"two policies each isolate a pod", specs{"shop/a": isolating("app: db", 80), "shop/b": isolating("app: db", 81)},
+			inTurn("shop/a shop/b"), "bulkhead protect shop/db;"},
+		{"their mode returns after them", specs{"shop/a": isolating("app: db", 80), "shop/b": isolating("app: db", 81)},
+			func(r *rig) { r.deleteInTurn("shop/a shop/b"); r.label("shop", nil) },
+			"it: bulkhead undo 2 && bulkhead undo 3 && bulkhead undo 4;"},
+
+		{"a policy without a pod is deleted with the loss", withUnused, inTurn("shop/unused shop/closed"), "it: bulkhead undo 2 && bulkhead undo 3;"},
+		{"it is deleted later", withUnused, anHourLater(specs{"shop/unused": ""}), "it: bulkhead undo 2;"},
+		{"it is renamed later", withUnused, anHourLater(specs{"shop/unused": "", "shop/job": allowing("app: job", 80)}), "it: bulkhead undo 2;"},
+		{"it is deleted later, and then gets a pod", withUnused, func(r *rig) {
+			anHourLater(specs{"shop/unused": ""})(r)
+			r.pass(time.Minute)
+			r.pending("shop", "job")
+		}, "it: bulkhead undo 3 && bulkhead undo 2;"},
+		{"a job first runs after the change that has deleted its policy too",
+			specs{"shop/db": dbOut, "shop/job": isolating("app: job", 80)}, func(r *rig) {
+				r.objects(specs{"shop/db": "", "shop/job": ""})
+				r.pass(time.Minute)
+				r.run("shop/job")
+			}, "it: bulkhead undo 2;"},
+		{"one change also deletes the permission of a pending pod",
+			specs{"shop/closed": closeIn, "shop/db": dbOut, "shop/job": allowing("app: job", 80)}, func(r *rig) {
+				r.pending("shop", "job")
+				r.objects(specs{"shop/db": "", "shop/job": ""})
+			}, "it: bulkhead undo 2;"},
+
+		{"a service loses its exception from the mode", specs{"shop/closed": closeIn}, func(r *rig) {
+			r.label("shop", map[string]string{"": "enforce", "web": "learn"})
+			r.ack(r.expect("shop/web lost").ID)
+			r.pass(time.Minute)
+			r.label("shop", map[string]string{"web": "learn"})
+			r.pass(5 * time.Second)
+			r.label("shop", nil)
+		}, "it: bulkhead mode shop/db enforce;"},
+		{"a new service gets a wide rule with the loss of the mode", specs{"shop/closed": closeIn, "shop/new": forNew}, func(r *rig) {
+			r.label("shop", nil)
+			r.object("shop/new", forNew+wide)
+			r.run("shop/new")
+		}, "it: bulkhead mode shop/db enforce && bulkhead mode shop/web enforce;"},
+
+		{"the change also revokes a permission of a service that a command has weakened",
+			specs{"shop/db": isolating("app: db", 5432), "shop/web": webOwn, "shop/ssh": allowing("app: web", 22), "shop/out": webOut},
+			func(r *rig) {
+				r.command("shop/out", "")
+				r.objects(specs{"shop/db": "", "shop/ssh": ""})
+			}, "bulkhead protect shop/db;"},
+		{"another team accepts its part of a later change",
+			specs{"shop/closed": closeIn, "shop/db": allowing("app: db", 5432), "ops/in": closeIn, "ops/out": closeOut},
+			func(r *rig) {
+				anHourLater(specs{"shop/db": "", "ops/in": ""})(r)
+				r.pass(time.Minute)
+				r.ack(r.alerts[1].ID)
+			}, "it: bulkhead undo 3 -n shop && bulkhead undo 2;"},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			r := newRig(t, inKubernetes)
+			r.run("shop/db shop/web ops/api")
+			r.objects(tt.policies)
+			r.label("shop", enforce)
+			r.label("ops", enforce)
+			r.expect()
+
+			tt.happen(r)
+			r.expect(tt.want)
+		})
+	}
+}
+
+// The stand-in of a stopped service has no role, so only its groups show that it needs the policy.
+func TestUndoRestoresThePolicyOfAStoppedPrimary(t *testing.T) {
+	r := newRig(t, inKubernetes)
+	r.run("shop/db")
+	r.controllers = []state.Controller{{Kind: "statefulset", Name: "web", Rolls: true}}
+	r.object("shop/closed", closeIn)
+	r.object("shop/primary", allowing("app: web, role: primary", 5432))
+	r.label("shop", enforce)
+	for i, role := range []string{"primary", "replica"} {
+		r.runWeb(role, "stable", identity.ByOwner, labeled("role", role), inStatefulSet(fmt.Sprint(i), "a"))
+	}
+	r.expect()
+
+	r.end("primary replica")
+	r.deleteInTurn("shop/closed")
+	r.pass(time.Minute)
+	r.deleteInTurn("shop/primary")
+	r.expect("restore it: bulkhead undo 3 && bulkhead undo 2;")
+}
