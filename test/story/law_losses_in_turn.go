@@ -29,7 +29,7 @@ func (p *player) loseInTurn(args []string) {
 	jobs := filter(p.running(), func(s *service) bool { return s.project == args[0] && s.job && len(s.pods) == 1 })
 	time.Sleep(newServiceDelay)
 
-	var opened, blocked []call
+	var opened, worked, blocked []call
 	var alerts []lossAlert
 	var remedies []*command
 	t := p.turn("lose", func(t *turn) {
@@ -46,7 +46,7 @@ func (p *player) loseInTurn(args []string) {
 		during := p.observe(t.before)
 		passesNow := func(x call) bool { return during.verdicts[x].passes == yes }
 		opened = filter(p.calls(), func(x call) bool { return t.before.verdicts[x].passes == no && passesNow(x) })
-		worked := filter(p.calls(), func(x call) bool { return p.observed[x] && t.before.verdicts[x].passes == yes && passesNow(x) })
+		worked = filter(p.calls(), func(x call) bool { return p.observed[x] && t.before.verdicts[x].passes == yes && passesNow(x) })
 
 		if len(opened) > 0 {
 			poll(patience, func() bool { alerts = p.terminal.highLossAlerts(); return len(alerts) > 0 })
@@ -68,7 +68,8 @@ func (p *player) loseInTurn(args []string) {
 
 	p.checkLaw(16, func(k *checker) {
 		if slices.Contains(args, "undone") {
-			k.require(t, "remedy-is-undo", len(remedies) > 0, "got the alerts %+v, want one with only undos", alerts)
+			k.require(t, "remedy-is-undo", len(remedies) > 1, "got the alerts %+v, want one with several undos", alerts)
+			k.require(t, "remedy-meets-calls", len(worked) > 0, "no learned call passes during the loss")
 		}
 		if len(opened) == 0 {
 			return

@@ -28,7 +28,7 @@ func (w *Watcher) populationOf(s *state.State) population {
 
 	var order []subject
 	services := members{}
-	for _, x := range slices.Concat(s.View.Workloads, s.View.Past(w.checked)) {
+	for _, x := range slices.Concat(s.View.Workloads, s.View.Past(w.checked.Add(-renewEvery))) { // as long as records last
 		sub := subject{Service: x.Service}
 		known := services[sub]
 		if x.HostNetwork || len(known) > 0 && known[len(known)-1].SameLabels(x) {
@@ -56,10 +56,11 @@ func (p population) in(namespaces ...string) (pods []*identity.Workload) {
 	return pods
 }
 
-// restrictedBy returns a finding for each pod that a later state restricts further. It has lost the parts that it gains there,
-// and the isolation of each direction for which it gets another Deny rule.
-func restrictedBy(now, later *state.State, pods []*identity.Workload) (list []finding) {
-	denies := func(r policy.Rule) bool { return r.Action == policy.ActionDeny }
+// restrictedBy returns a finding for each pod that a later state restricts further. Compared with that state, the pod has lost the
+// parts that it gains there. A direction that is isolated now counts too, if the state blocks a call that passes now and that the
+// set wanted allows, as a Deny rule can.
+func restrictedBy(now, later *state.State, wanted *policy.Set, pods []*identity.Workload) (list []finding) {
+	c := newComparison(now.View, later.Policies.Set)
 	for _, x := range pods {
 		f := finding{subject: subject{Service: x.Service}, workloads: []*identity.Workload{x}}
 		then := protectionOf(later, f.subject, x)
@@ -70,10 +71,7 @@ func restrictedBy(now, later *state.State, pods []*identity.Workload) (list []fi
 		f.now = protectionOf(now, f.subject, x)
 		f.lost = then.active() &^ f.now.active()
 		for d, side := range sides {
-			isNewDenial := func(p *policy.Policy) bool {
-				return slices.ContainsFunc(p.Rules(d), denies) && !slices.Contains(now.Policies.Set.About(x, d), p)
-			}
-			if slices.ContainsFunc(later.Policies.Set.About(x, d), isNewDenial) {
+			if f.lost&side.isolated == 0 && c.blocksCommonCall(x, d, wanted, now.Policies.Set) {
 				f.lost |= side.isolated
 			}
 		}
@@ -89,9 +87,14 @@ func (w *Watcher) restrictedByUndos(ctx context.Context, l loss, steps undos, af
 	ctx, cancel := context.WithTimeout(ctx, journalWait)
 	defer cancel()
 
-	return slices.DeleteFunc(restrictedBy(l.state, after, l.pods.in(steps.namespaces()...)), func(f finding) bool {
-		runs := func(x *identity.Workload) bool { return x.Service == f.Service && w.counts(l.state, x) }
-		return !runs(f.workloads[0]) && w.isDeleted(ctx, l.state, f.subject) && !slices.ContainsFunc(l.state.View.In(f.Namespace), runs)
+	before := l.state.Policies.Set
+	if all := w.enforcedBefore(l, ""); len(all) > 0 {
+		before = all[0].set
+	}
+	return slices.DeleteFunc(restrictedBy(l.state, after, before, l.pods.in(steps.namespaces()...)), func(f finding) bool {
+		stays := func(x *identity.Workload) bool { return x != nil && x.Service == f.Service && !w.hooks.Terminating(x) }
+		hasPod := stays(l.state.View.Workload(f.workloads[0].ID)) || slices.ContainsFunc(l.state.View.In(f.Namespace), stays)
+		return !hasPod && w.isDeleted(ctx, l.state, f.subject)
 	})
 }
 

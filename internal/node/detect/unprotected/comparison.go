@@ -16,8 +16,9 @@ import (
 
 // comparison compares a set of policies with earlier ones. It keeps what is costly, because many services share an earlier set.
 type comparison struct {
-	view *identity.View
-	set  *policy.Set
+	view    *identity.View
+	set     *policy.Set
+	isBrief bool // the set is active for only a moment, so rules that expire count too
 
 	commanded map[commandsKey]map[api.PolicyName]string
 	confirmed map[confirmedKey]*policy.Set
@@ -75,6 +76,23 @@ func (c *comparison) allowsLess(e enforcement, f finding) bool {
 	return false
 }
 
+// blocksCommonCall reports whether the set blocks a call of a pod that two other sets both allow.
+func (c *comparison) blocksCommonCall(x *identity.Workload, d policy.Direction, a, b *policy.Set) bool {
+	own := c.set.About(x, d)
+	hasSameText := func(p, q *policy.Policy) bool { return p == q || p.Key() == q.Key() && p.Text == q.Text }
+	if slices.EqualFunc(own, a.About(x, d), hasSameText) || slices.EqualFunc(own, b.About(x, d), hasSameText) {
+		return false
+	}
+
+	u := c.universeWith(a)
+	pod := u.Include(x)
+	byA, byB, bySet := u.Access(a, pod, d), u.Access(b, pod, d), u.Access(c.set, pod, d)
+	peers := u.Peers(pod, d, a, b, c.set)
+	return slices.ContainsFunc(slices.Concat(peers, effect.Overlaps(peers)), func(peer *effect.Party) bool {
+		return len(byA.Allowed(peer).And(byB.Allowed(peer)).Without(bySet.Allowed(peer))) > 0
+	})
+}
+
 // withConfirmed returns the policies of an enforcement, with the versions of this set that a user has confirmed in a command.
 func (c *comparison) withConfirmed(e enforcement) *policy.Set {
 	key := confirmedKey{e.set, fmt.Sprint(e.commanded)}
@@ -92,6 +110,9 @@ func (c *comparison) withConfirmed(e enforcement) *policy.Set {
 }
 
 func (c *comparison) permanentOf(set *policy.Set) *policy.Set {
+	if c.isBrief {
+		return set
+	}
 	if c.permanent[set] == nil {
 		c.permanent[set] = effect.Permanent(set)
 	}

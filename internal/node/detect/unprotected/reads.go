@@ -14,6 +14,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/restart"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/advice"
+	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
 // rereadEvery limits the load on the API server and the disk, because an alert can stay open for weeks.
@@ -22,11 +23,12 @@ const rereadEvery = time.Minute
 // reads has what recent checks have read for their advice.
 type reads struct {
 	until       time.Time
-	history     *api.ObjectHistory         // nil after any change
-	controllers map[string]controllers     // by namespace
-	managers    map[api.PolicyEdit]string  // empty after any change
-	undos       map[string][]advice.Advice // the results of checkedUndos, by services and undos; likewise
-	population  population                 // nil between two checks
+	history     *api.ObjectHistory             // nil after any change
+	controllers map[string]controllers         // by namespace
+	managers    map[api.PolicyEdit]string      // empty after any change
+	undos       map[string][]advice.Advice     // the results of checkedUndos, by services and undos; likewise
+	replaced    map[api.PolicyEdit]*policy.Set // the results of replacedBy
+	population  population                     // nil between two checks
 }
 
 // controllers are those of a namespace.
@@ -39,7 +41,7 @@ type controllers struct {
 func (r *reads) expire(now time.Time) {
 	if !now.Before(r.until) {
 		*r = reads{until: now.Add(rereadEvery), controllers: map[string]controllers{}, managers: map[api.PolicyEdit]string{}}
-		r.undos = map[string][]advice.Advice{}
+		r.undos, r.replaced = map[string][]advice.Advice{}, map[api.PolicyEdit]*policy.Set{}
 	}
 }
 
@@ -50,6 +52,14 @@ func (w *Watcher) objectHistory(ctx context.Context) api.ObjectHistory {
 		w.reads.history = &h
 	}
 	return *w.reads.history
+}
+
+// replacedBy returns a set with the version that an edit has replaced.
+func (w *Watcher) replacedBy(e api.PolicyEdit) *policy.Set {
+	if w.reads.replaced[e] == nil {
+		w.reads.replaced[e] = setOf(api.PolicyText{PolicyName: e.PolicyName}, e.Before)
+	}
+	return w.reads.replaced[e]
 }
 
 // controllersIn returns the controllers of a namespace.

@@ -44,6 +44,9 @@ func (w *Watcher) adviseRestoring(ctx context.Context, a *alert.Alert, s *state.
 	if len(list) < len(all) {
 		a.Advice += fmt.Sprintf("; these are the first %d of %d commands, and afterwards this alert lists the next", len(list), len(all))
 	}
+	if len(list) > 1 && list[0].Purpose == advice.Undo && list[1].Purpose == advice.Undo {
+		a.Advice += "; run all of them in this order, because they may also restore permissions that this alert does not name"
+	}
 	if hasPurpose(list, advice.Relabel) && slices.ContainsFunc(group, relabeler{w, s}.wouldBlock) {
 		a.Advice += "; if the mode does not return with the labels, this alert then suggests the command that sets it"
 	}

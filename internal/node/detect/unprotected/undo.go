@@ -37,7 +37,7 @@ func (w *Watcher) undoing(ctx context.Context, l loss) []advice.Advice {
 	// Restoring the policies of one pod can restrict another.
 	for read := (journals{}); ; {
 		steps, later := w.undosFor(ctx, read, l)
-		if len(steps) == 0 || len(steps) > maxNamed { // a part of them could restore an isolation without its permissions
+		if len(steps) == 0 || len(steps) > maxNamed { // an alert would list only a part, which could block calls
 			return nil
 		}
 		after := steps.applyTo(l.state)
@@ -49,13 +49,13 @@ func (w *Watcher) undoing(ctx context.Context, l loss) []advice.Advice {
 		for _, f := range restricted {
 			l.restricted[f.workloads[0]] = true
 		}
-		switch {
-		case len(l.restricted) > known:
-		case slices.ContainsFunc(steps, func(u undo) bool { return u.isPartial }):
-			return nil
-		default:
-			return w.checkedUndos(l, restricted, steps, later, after)
+		if len(l.restricted) > known {
+			continue
 		}
+		if slices.ContainsFunc(steps, func(u undo) bool { return u.isPartial }) {
+			return nil
+		}
+		return w.checkedUndos(l, restricted, steps, later, after)
 	}
 }
 
@@ -100,7 +100,7 @@ func (w *Watcher) undosFor(ctx context.Context, read journals, l loss) (undos, r
 		later.keep(c.byCommands)
 		restored, inEffect := c.byTools.where(func(_ int, w write) bool { return later.isRestored(w) })
 		settled.add(restored)
-		part, rest := l.split(inEffect, c.time, later)
+		part, rest := w.split(l, inEffect, c.time, later)
 		if slices.ContainsFunc(part.writes(), later.losesReplacement) {
 			return nil, later // the policy could return only after that undo, and its calls would be blocked until then
 		}

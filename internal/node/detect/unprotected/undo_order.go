@@ -87,7 +87,7 @@ func (u undo) waitsFor(other undo) bool {
 }
 
 // inSafeOrder orders some undos, which are given newest first, so that no call breaks between two of them. It returns nil if it
-// finds no such order, as for two policies that each isolate a pod.
+// finds no such order, as for two policies that isolate a pod and allow different calls.
 func (list undos) inSafeOrder(now, final *state.State, pods []*identity.Workload) (done undos) {
 	isHarmless := func(steps undos) bool {
 		between := steps.applyTo(now)
@@ -95,7 +95,8 @@ func (list undos) inSafeOrder(now, final *state.State, pods []*identity.Workload
 			return false
 		}
 		c := newComparison(now.View, between.Policies.Set)
-		return !slices.ContainsFunc(restrictedBy(now, between, pods), func(f finding) bool {
+		c.isBrief = true
+		return !slices.ContainsFunc(restrictedBy(now, between, final.Policies.Set, pods), func(f finding) bool {
 			return c.narrows([]enforcement{{set: final.Policies.Set}}, f)
 		})
 	}

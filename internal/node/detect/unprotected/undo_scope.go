@@ -16,16 +16,10 @@ import (
 // loss and may be reverted too, and the others must stay.
 
 // split returns the edits of a change that the advice must revert, and the others. at is the time of the change.
-func (l loss) split(c edits, at time.Time, later rewind) (part, rest edits) {
+func (w *Watcher) split(l loss, c edits, at time.Time, later rewind) (part, rest edits) {
 	named := byNamespace(l.findings)
-	isNear := l.hasCause(func(why cause) bool { return why.at.Sub(at).Abs() < sameCause })
-	isGlobal := isNear && l.hasCause(func(why cause) bool {
-		return slices.ContainsFunc(why.policies, func(e api.PolicyEdit) bool { return e.Namespace == "" })
-	})
-
 	for _, e := range c.policies {
-		isWithLoss := isGlobal || isNear && len(named[e.Namespace]) > 0
-		if l.namedNeed(named[e.Namespace], e, later) || l.bystandersNeed(e, isWithLoss) {
+		if w.namedNeed(l, named[e.Namespace], e, later) || e.Removed && w.bystandersNeed(l, e, at) {
 			part.policies = append(part.policies, e)
 		} else {
 			rest.policies = append(rest.policies, e)
@@ -44,16 +38,12 @@ func (l loss) split(c edits, at time.Time, later rewind) (part, rest edits) {
 	return part, rest
 }
 
-func (l loss) hasCause(matches func(cause) bool) bool {
-	return slices.ContainsFunc(l.findings, func(f finding) bool { return slices.ContainsFunc(f.causes, matches) })
-}
-
 // namedNeed reports whether an edit has caused one of some findings, or has deleted one of their policies.
-func (l loss) namedNeed(named []finding, e api.PolicyEdit, later rewind) bool {
+func (w *Watcher) namedNeed(l loss, named []finding, e api.PolicyEdit, later rewind) bool {
 	if len(named) == 0 {
 		return false
 	}
-	key, before := policy.Key(e.PolicyName), setOf(api.PolicyText{PolicyName: e.PolicyName}, e.Before)
+	key, before := policy.Key(e.PolicyName), w.replacedBy(e)
 	current, afterLater := l.state.Policies.Set.Find(key), later.policy(e.PolicyName)
 
 	return slices.ContainsFunc(named, func(f finding) bool {
@@ -65,19 +55,37 @@ func (l loss) namedNeed(named []finding, e api.PolicyEdit, later rewind) bool {
 	})
 }
 
-// bystandersNeed reports whether an edit has deleted a policy of a pod that the undos restrict. A policy without a known pod may be
-// that of a job which has not run yet, so it counts if it was deleted with the loss.
-func (l loss) bystandersNeed(e api.PolicyEdit, isWithLoss bool) bool {
-	pods := l.pods.in(e.Namespace)
-	isRestricted := func(x *identity.Workload) bool { return l.restricted[x] }
-	if !e.Removed || !isWithLoss && !slices.ContainsFunc(pods, isRestricted) {
-		return false
+// bystandersNeed reports whether a deleted policy is that of a pod which the undos restrict. A policy without a known pod may be
+// that of a job which has not run yet, so it counts if it was deleted with a cause that may concern the same pods.
+func (w *Watcher) bystandersNeed(l loss, e api.PolicyEdit, at time.Time) bool {
+	before := w.replacedBy(e)
+	selected := slices.DeleteFunc(l.pods.in(e.Namespace), func(x *identity.Workload) bool { return len(before.Applying(x)) == 0 })
+	if isShadow := before.Len() == 0; isShadow || len(selected) > 0 {
+		return slices.ContainsFunc(selected, func(x *identity.Workload) bool { return l.restricted[x] })
 	}
 
-	before := setOf(api.PolicyText{PolicyName: e.PolicyName}, e.Before)
-	selected := slices.DeleteFunc(pods, func(x *identity.Workload) bool { return len(before.Applying(x)) == 0 })
-	isShadow := before.Len() == 0
-	return slices.ContainsFunc(selected, isRestricted) || isWithLoss && len(selected) == 0 && !isShadow
+	return slices.ContainsFunc(l.findings, func(f finding) bool {
+		isBeside := e.Namespace == "" || e.Namespace == f.Namespace
+		sharesPods := func(other api.PolicyEdit) bool {
+			reaches := other.Namespace == "" || isBeside && other.Namespace == f.Namespace
+			return reaches && slices.ContainsFunc(w.replacedBy(other).Policies(), func(p *policy.Policy) bool {
+				return maySelectSame(p, before.Policies()[0])
+			})
+		}
+		return slices.ContainsFunc(f.causes, func(c cause) bool {
+			return c.at.Sub(at).Abs() < sameCause && (isBeside && len(c.modes) > 0 || slices.ContainsFunc(c.policies, sharesPods))
+		})
+	})
+}
+
+// maySelectSame is false if two policies require different values of a pod's label.
+func maySelectSame(a, b *policy.Policy) bool {
+	for key, value := range a.Spec.PodSelector.MatchLabels {
+		if other, isRequired := b.Spec.PodSelector.MatchLabels[key]; isRequired && other != value {
+			return false
+		}
+	}
+	return true
 }
 
 // byNamespace returns the findings to which the policies of each namespace can apply.
@@ -91,48 +99,53 @@ func byNamespace(list []finding) map[string][]finding {
 
 // undoOf returns the undo of a part of a change, and the edits of other tools that it leaves alone.
 func (w *Watcher) undoOf(l loss, c attributed, part, rest edits) (u undo, kept edits) {
-	rest.policies = slices.DeleteFunc(slices.Clone(rest.policies), func(e api.PolicyEdit) bool { return w.isSameLoss(l, e) })
-	own, others := part.namespaces(), rest.namespaces()
-
 	line := command.Undo(c.number)
-	switch {
-	case len(others) == 0:
-		u.reverts = c.byTools
-	case len(own) == 1 && own[0] != "" && !slices.Contains(others, own[0]):
+	u.reverts = c.byTools
+	if own := part.namespaces(); len(own) == 1 && own[0] != "" && len(c.byTools.namespaces()) > 1 {
+		isOwn := func(_ int, w write) bool { return w.Namespace == own[0] }
 		line = line.In(own[0])
-		u.reverts, kept = c.byTools.where(func(_ int, w write) bool { return w.Namespace == own[0] })
-	default:
-		u.reverts, u.isPartial = part, true
+		u.reverts, kept = c.byTools.where(isOwn)
+		rest, _ = rest.where(isOwn)
 	}
 	u.advice = advice.Advice{Command: line.String(), Purpose: advice.Undo, Change: c.number}
+
+	named := byNamespace(l.findings)
+	mustStay := func(e api.PolicyEdit) bool { return !w.isSameLoss(l, named[e.Namespace], e) }
+	if len(rest.modes) > 0 || slices.ContainsFunc(rest.policies, mustStay) {
+		u.reverts, u.isPartial = part, true
+	}
 	return u, kept
 }
 
 // isSameLoss reports whether an edit has only hit services that the alert does not name. It must have deleted a policy, or added
-// a wide rule to one beside services that have kept their mode, and it must concern no pod that has its expected protection.
-func (w *Watcher) isSameLoss(l loss, e api.PolicyEdit) bool {
+// a wide rule to one, and no enforced pod may rely on it. beside has the findings in its namespace.
+func (w *Watcher) isSameLoss(l loss, beside []finding, e api.PolicyEdit) bool {
 	if e.Namespace == "" || e.Before == "" {
 		return false
 	}
-	name := api.PolicyText{PolicyName: e.PolicyName}
-	before, after := setOf(name, e.Before), setOf(name, textIn(l.state.Policies.Set, e.PolicyName))
-	beside := byNamespace(l.findings)[e.Namespace]
+	before, after := w.replacedBy(e), setOf(api.PolicyText{PolicyName: e.PolicyName}, textIn(l.state.Policies.Set, e.PolicyName))
 
+	// A new service may need its wide rule once the mode returns.
 	keepsModes := len(beside) > 0 && !slices.ContainsFunc(beside, func(f finding) bool { return f.now.mode != policy.Enforce })
 	isWidened := func(x *identity.Workload) bool { return openedBy(after, x)&^openedBy(before, x) != 0 }
 	if !e.Removed && (!keepsModes || !slices.ContainsFunc(l.pods[e.Namespace], isWidened)) {
 		return false
 	}
 
-	// Nothing is expected of a pod that had not started before the loss. It counts only for another team, which then decides.
 	carries := slices.ContainsFunc(before.Policies(), carriesMode)
-	return !slices.ContainsFunc(l.state.View.In(e.Namespace), func(x *identity.Workload) bool {
-		sub := subject{Service: x.Service}
-		r := w.records[sub]
-		isNew := !state.Runs(x) || r.Parts == 0 && !r.Accepted
-		if isNew && len(beside) > 0 || len(before.Applying(x))+len(after.Applying(x)) == 0 {
+	relies := func(x *identity.Workload) bool {
+		if len(before.Applying(x))+len(after.Applying(x)) == 0 || !carries && !l.state.Enforces(x) {
 			return false
 		}
-		return (carries || l.state.Enforces(x)) && r.lostBy(l.state, sub, x) == 0
-	})
+
+		// Nothing is expected of a pod that had not started before the loss. It counts only for another team, which then decides.
+		sub := subject{Service: x.Service}
+		r := w.records[sub]
+		if !state.Runs(x) || r.Parts == 0 && !r.Accepted {
+			return len(beside) == 0
+		}
+		hasLostByIt := r.lostBy(l.state, sub, x)&(partsBy(before, x)|openedBy(after, x)) != 0
+		return !hasLostByIt
+	}
+	return !slices.ContainsFunc(l.state.View.In(e.Namespace), relies)
 }

@@ -52,8 +52,18 @@ func TestScopeAndOrderOfUndos(t *testing.T) {
 		want     string
 	}{
 		{"a Deny rule needs its exception", specs{"shop/guard": guard, "shop/except": exception, "shop/web": webOwn},
-			inTurn("shop/guard shop/except"), "it: bulkhead undo 3 && bulkhead undo 2;"},
-		{"one change deletes both", specs{"shop/guard": guard, "shop/except": exception, "shop/web": webOwn},
+			inTurn("shop/guard shop/except"), "it: bulkhead undo 3 && bulkhead undo 2; run all of them in this order"},
+		{"it does not need a permission for another port",
+			specs{"shop/guard": guard, "shop/ssh": allowing("app: web", 22), "shop/web": webOwn},
+			func(r *rig) { r.deleteInTurn("shop/guard"); r.pass(time.Hour); r.deleteInTurn("shop/ssh") }, "it: bulkhead undo 2;"},
+		{"an isolated pod needs the permission that the undo takes",
+			specs{"shop/metrics": isolating("app: db", 9090), "shop/web": webOwn, "shop/web-metrics": allowing("app: web", 9090)},
+			func(r *rig) {
+				r.object("shop/metrics", isolating("app: web", 9090))
+				r.pass(5 * time.Second)
+				r.deleteInTurn("shop/web-metrics")
+			}, "it: bulkhead undo 3 && bulkhead undo 2;"},
+		{"one change deletes a Deny rule and its exception", specs{"shop/guard": guard, "shop/except": exception, "shop/web": webOwn},
 			func(r *rig) { r.objects(specs{"shop/guard": "", "shop/except": ""}) }, "it: bulkhead undo 2;"},
 		{"the exception returns first",
 			specs{"shop/guard": guard, "shop/except": exception, "shop/web": webOwn, "shop/in": closeIn, "shop/out": closeOut},
@@ -65,6 +75,8 @@ func TestScopeAndOrderOfUndos(t *testing.T) {
 			"it: bulkhead undo 2 && bulkhead undo 3 && bulkhead undo 4;"},
 
 		{"a policy without a pod is deleted with the loss", withUnused, inTurn("shop/unused shop/closed"), "it: bulkhead undo 2 && bulkhead undo 3;"},
+		{"it selects other pods than the lost policy", specs{"shop/db": dbOut, "shop/unused": allowing("app: job", 80)},
+			inTurn("shop/unused shop/db"), "it: bulkhead undo 3;"},
 		{"it is deleted later", withUnused, anHourLater(specs{"shop/unused": ""}), "it: bulkhead undo 2;"},
 		{"it is renamed later", withUnused, anHourLater(specs{"shop/unused": "", "shop/job": allowing("app: job", 80)}), "it: bulkhead undo 2;"},
 		{"it is deleted later, and then gets a pod", withUnused, func(r *rig) {
@@ -92,6 +104,13 @@ func TestScopeAndOrderOfUndos(t *testing.T) {
 			r.pass(5 * time.Second)
 			r.label("shop", nil)
 		}, "it: bulkhead mode shop/db enforce;"},
+		{"it loses that exception while nothing isolates it", specs{"shop/closed": closeIn}, func(r *rig) {
+			r.end("shop/web")
+			r.label("shop", map[string]string{"": "enforce", "web": "learn"})
+			r.pass(time.Minute)
+			r.deleteInTurn("shop/closed")
+			r.label("shop", enforce)
+		}, "bulkhead protect shop/db;"},
 		{"a new service gets a wide rule with the loss of the mode", specs{"shop/closed": closeIn, "shop/new": forNew}, func(r *rig) {
 			r.label("shop", nil)
 			r.object("shop/new", forNew+wide)
@@ -111,6 +130,10 @@ func TestScopeAndOrderOfUndos(t *testing.T) {
 				r.pass(time.Minute)
 				r.ack(r.alerts[1].ID)
 			}, "it: bulkhead undo 3 -n shop && bulkhead undo 2;"},
+		{"the change also hits a stopped service of another team", specs{"shop/closed": closeIn, "ops/in": closeIn}, func(r *rig) {
+			r.end("ops/api")
+			r.objects(specs{"shop/closed": "", "ops/in": ""})
+		}, "it: bulkhead undo 2 -n shop;"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			r := newRig(t, inKubernetes)

@@ -165,7 +165,7 @@ func TestUndoRestoresTheLossAndNothingElse(t *testing.T) {
 			r.pass(time.Minute)
 			r.object("try/closed", "")
 			r.object("shop/closed", "")
-		}, "restore it: bulkhead undo 3;"},
+		}, "restore it: bulkhead undo 3 -n shop;"},
 		{"the change also deletes the policy of a pending pod in another namespace", func(r *rig) {
 			r.object("ops/backup", ofJob)
 			r.pending("ops", "backup")

@@ -209,15 +209,15 @@ func (w *Watcher) noteUntried(f finding, current *comparison) {
 }
 
 // enforcesUntried reports whether some undos, which lead to a set, may block a call that was allowed before a loss.
-func (w *Watcher) enforcesUntried(l loss, restricted []finding, undos rewind, set *policy.Set) bool {
+func (w *Watcher) enforcesUntried(l loss, restricted []finding, result rewind, set *policy.Set) bool {
 	// The undos may revert the first writes of the loss too, such as the deletion of a Deny rule.
 	reverted := map[[2]*policy.Set]*policy.Set{}
 	withoutFirstWrites := func(before, latest *policy.Set) *policy.Set {
 		key := [2]*policy.Set{before, latest}
 		if reverted[key] == nil {
-			texts := maps.Clone(undos.values)
+			texts := maps.Clone(result.values)
 			maps.DeleteFunc(texts, func(name api.PolicyName, text string) bool {
-				return !undos.undone[name] || text != textIn(before, name)
+				return !result.undone[name] || text != textIn(before, name)
 			})
 			reverted[key] = cmp.Or(setWith(latest, texts), latest)
 		}
@@ -241,17 +241,19 @@ func (w *Watcher) enforcesUntried(l loss, restricted []finding, undos rewind, se
 	}
 
 	// The lapse of a bystander may have begun long ago, for reasons that these undos leave alone.
+	isNamed := map[subject]bool{}
+	for _, f := range l.findings {
+		isNamed[f.subject] = true
+	}
 	for namespace, list := range byNamespace(restricted) {
-		if namespace == "" {
+		enforced := w.enforcedBefore(l, namespace)
+		if namespace == "" || len(enforced) == 0 {
 			continue
 		}
-		enforced := w.enforcedBefore(l, namespace)
-		getsFirstMode := func(f finding) bool { // as when a service has also lost its exception from the mode of its namespace
-			isKnown := len(enforced) > 0 && enforced[0].modes != nil
-			return isKnown && f.now.mode != policy.Enforce && w.records[f.subject].Parts == 0 &&
-				modeOf(enforced[0].modes, f.workloads[0]) != policy.Enforce
+		wasExempt := func(f finding) bool {
+			return !isNamed[f.subject] && enforced[0].modes != nil && modeOf(enforced[0].modes, f.workloads[0]) != policy.Enforce
 		}
-		if slices.ContainsFunc(list, func(f finding) bool { return getsFirstMode(f) || narrows(f, enforced) }) {
+		if slices.ContainsFunc(list, func(f finding) bool { return wasExempt(f) || narrows(f, enforced) }) {
 			return true
 		}
 	}
