@@ -197,7 +197,7 @@ func (g *peerGroup) String() string {
 		spared[0] = g.peers[0].spared
 	}
 	if len(spared) > 0 {
-		text += ", except " + strings.Join(spared, "; ")
+		text += ", except " + strings.Join(spared, ", and except ")
 	}
 	return text
 }

@@ -38,6 +38,6 @@ export function effectLines(changes: Effect['changes'], kind: 'gains' | 'loses')
         return except.length ? `${e.peer} (except ${except.join(', ')})` : e.peer;
       });
     const spared = partial.map((e) => `${e.spared} ${link} ${e.peer}`);
-    return `${head} ${peers.join(', ')}${spared.length ? ', except ' + spared.join('; ') : ''}`;
+    return `${head} ${peers.join(', ')}${spared.length ? ', except ' + spared.join(', and except ') : ''}`;
   });
 }
