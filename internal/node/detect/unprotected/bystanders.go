@@ -9,7 +9,6 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
-	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
 // An undo restores a default deny, a Deny rule or a mode for every pod that it selects, also for those that its alert does not
@@ -57,9 +56,9 @@ func (p population) in(namespaces ...string) (pods []*identity.Workload) {
 }
 
 // restrictedBy returns a finding for each pod that a later state restricts further. Compared with that state, the pod has lost the
-// parts that it gains there. A direction that is isolated now counts too, if the state blocks a call that passes now and that the
-// set wanted allows, as a Deny rule can.
-func restrictedBy(now, later *state.State, wanted *policy.Set, pods []*identity.Workload) (list []finding) {
+// parts that it gains there. A direction that is isolated now counts too, if the state blocks a call that passes now and that one
+// of some enforced sets has allowed, as a Deny rule can.
+func restrictedBy(now, later *state.State, enforced []enforcement, pods []*identity.Workload) (list []finding) {
 	c := newComparison(now.View, later.Policies.Set)
 	for _, x := range pods {
 		f := finding{subject: subject{Service: x.Service}, workloads: []*identity.Workload{x}}
@@ -71,7 +70,10 @@ func restrictedBy(now, later *state.State, wanted *policy.Set, pods []*identity.
 		f.now = protectionOf(now, f.subject, x)
 		f.lost = then.active() &^ f.now.active()
 		for d, side := range sides {
-			if f.lost&side.isolated == 0 && c.blocksCommonCall(x, d, wanted, now.Policies.Set) {
+			blocksCall := func(e enforcement) bool {
+				return e.lost&side.isolated == 0 && c.blocksCommonCall(x, d, e.set, now.Policies.Set)
+			}
+			if f.lost&side.isolated == 0 && slices.ContainsFunc(enforced, blocksCall) {
 				f.lost |= side.isolated
 			}
 		}
@@ -83,30 +85,23 @@ func restrictedBy(now, later *state.State, wanted *policy.Set, pods []*identity.
 }
 
 // restrictedByUndos returns the pods that some undos restrict, named or not, except for those of deleted services.
-func (w *Watcher) restrictedByUndos(ctx context.Context, l loss, steps undos, after *state.State) []finding {
+func (w *Watcher) restrictedByUndos(ctx context.Context, l loss, steps undos) []finding {
 	ctx, cancel := context.WithTimeout(ctx, journalWait)
 	defer cancel()
 
-	before := l.state.Policies.Set
-	if all := w.enforcedBefore(l, ""); len(all) > 0 {
-		before = all[0].set
-	}
-	return slices.DeleteFunc(restrictedBy(l.state, after, before, l.pods.in(steps.namespaces()...)), func(f finding) bool {
+	all := restrictedBy(l.state, l.after, w.enforcedBefore(l, ""), l.pods.in(steps.namespaces()...))
+	return slices.DeleteFunc(all, func(f finding) bool {
 		stays := func(x *identity.Workload) bool { return x != nil && x.Service == f.Service && !w.hooks.Terminating(x) }
 		hasPod := stays(l.state.View.Workload(f.workloads[0].ID)) || slices.ContainsFunc(l.state.View.In(f.Namespace), stays)
 		return !hasPod && w.isDeleted(ctx, l.state, f.subject)
 	})
 }
 
-// enforcedBefore returns the policies that were enforced until a loss began. They are those of its earliest service, in a
-// namespace if it has one there, because they include what commands have written there.
+// enforcedBefore returns the policies that were enforced until each part of a loss. They are those of its earliest service, in
+// a namespace if it has one there, because they include what commands have written there.
 func (w *Watcher) enforcedBefore(l loss, namespace string) []enforcement {
 	earliest := slices.MinFunc(l.findings, func(a, b finding) int {
 		return cmp.Or(ordered.CompareBool(a.Namespace != namespace, b.Namespace != namespace), a.began.Compare(b.began))
 	})
-	all := w.lapseOf(earliest.subject).enforced
-	if len(all) > 1 && all[1].isLatest {
-		return all[:2]
-	}
-	return all[:min(len(all), 1)]
+	return w.lapseOf(earliest.subject).enforced
 }

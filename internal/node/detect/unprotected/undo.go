@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -22,8 +23,12 @@ type loss struct {
 	state    *state.State
 	findings []finding
 
-	pods       population
-	restricted map[*identity.Workload]bool // those of them whose deleted policies must return
+	pods population
+
+	// What the undos lead to, as far as they are known. The maps only grow.
+	after      *state.State
+	restricted map[*identity.Workload]parts // the pods whose deleted policies may have to return, with the parts that they gain
+	restored   map[api.PolicyName]string    // the policies and modes that the undos write
 }
 
 // undoing returns the commands that revert the changes behind a loss. It returns nil unless they restore all of it, revert
@@ -32,7 +37,7 @@ func (w *Watcher) undoing(ctx context.Context, l loss) []advice.Advice {
 	if len(l.findings) == 0 || len(l.findings) <= maxNamed && !slices.ContainsFunc(l.findings, l.needsUndo) {
 		return nil
 	}
-	l.pods, l.restricted = w.populationOf(l.state), map[*identity.Workload]bool{}
+	l.pods, l.restricted, l.restored = w.populationOf(l.state), map[*identity.Workload]parts{}, map[api.PolicyName]string{}
 
 	// Restoring the policies of one pod can restrict another.
 	for read := (journals{}); ; {
@@ -40,27 +45,27 @@ func (w *Watcher) undoing(ctx context.Context, l loss) []advice.Advice {
 		if len(steps) == 0 || len(steps) > maxNamed { // an alert would list only a part, which could block calls
 			return nil
 		}
-		after := steps.applyTo(l.state)
-		if after == nil {
+		if l.after = steps.applyTo(l.state); l.after == nil {
 			return nil
 		}
 
-		known, restricted := len(l.restricted), w.restrictedByUndos(ctx, l, steps, after)
+		known, restricted := len(l.restricted)+len(l.restored), w.restrictedByUndos(ctx, l, steps)
 		for _, f := range restricted {
-			l.restricted[f.workloads[0]] = true
+			l.restricted[f.workloads[0]] |= f.lost &^ f.now.active()
 		}
-		if len(l.restricted) > known {
+		maps.Copy(l.restored, steps.values())
+		if len(l.restricted)+len(l.restored) > known {
 			continue
 		}
 		if slices.ContainsFunc(steps, func(u undo) bool { return u.isPartial }) {
 			return nil
 		}
-		return w.checkedUndos(l, restricted, steps, later, after)
+		return w.checkedUndos(l, restricted, steps, later)
 	}
 }
 
 // checkedUndos returns the commands of some undos, or nil if they may break a call. The comparison is costly, so it is kept.
-func (w *Watcher) checkedUndos(l loss, restricted []finding, steps undos, later rewind, after *state.State) []advice.Advice {
+func (w *Watcher) checkedUndos(l loss, restricted []finding, steps undos, later rewind) []advice.Advice {
 	digest := sha256.New()
 	fmt.Fprintln(digest, storedNames(l.findings), steps.advice())
 	for _, f := range restricted {
@@ -69,8 +74,8 @@ func (w *Watcher) checkedUndos(l loss, restricted []finding, steps undos, later 
 	key := string(digest.Sum(nil))
 
 	list, isKnown := w.reads.undos[key]
-	if !isKnown && !w.enforcesUntried(l, restricted, later, after.Policies.Set) {
-		list = steps.inSafeOrder(l.state, after, l.pods.in(steps.namespaces()...)).advice()
+	if !isKnown && !w.enforcesUntried(l, restricted, later) {
+		list = steps.inSafeOrder(l.state, l.after, l.pods.in(steps.namespaces()...)).advice()
 	}
 	w.reads.undos[key] = list
 	return slices.Clone(list)

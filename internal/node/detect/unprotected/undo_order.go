@@ -89,6 +89,7 @@ func (u undo) waitsFor(other undo) bool {
 // inSafeOrder orders some undos, which are given newest first, so that no call breaks between two of them. It returns nil if it
 // finds no such order, as for two policies that isolate a pod and allow different calls.
 func (list undos) inSafeOrder(now, final *state.State, pods []*identity.Workload) (done undos) {
+	wanted := []enforcement{{set: final.Policies.Set}}
 	isHarmless := func(steps undos) bool {
 		between := steps.applyTo(now)
 		if between == nil {
@@ -96,9 +97,7 @@ func (list undos) inSafeOrder(now, final *state.State, pods []*identity.Workload
 		}
 		c := newComparison(now.View, between.Policies.Set)
 		c.isBrief = true
-		return !slices.ContainsFunc(restrictedBy(now, between, final.Policies.Set, pods), func(f finding) bool {
-			return c.narrows([]enforcement{{set: final.Policies.Set}}, f)
-		})
+		return !slices.ContainsFunc(restrictedBy(now, between, wanted, pods), func(f finding) bool { return c.narrows(wanted, f) })
 	}
 
 	// Permissions come first and modes last, because each policy is harmless until its mode returns.

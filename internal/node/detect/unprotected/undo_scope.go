@@ -55,27 +55,47 @@ func (w *Watcher) namedNeed(l loss, named []finding, e api.PolicyEdit, later rew
 	})
 }
 
-// bystandersNeed reports whether a deleted policy is that of a pod which the undos restrict. A policy without a known pod may be
-// that of a job which has not run yet, so it counts if it was deleted with a cause that may concern the same pods.
+// bystandersNeed reports whether a deleted policy must return for a pod that the undos restrict. One that gains protection gets
+// all its policies, and one that was isolated throughout only those that keep a call working.
 func (w *Watcher) bystandersNeed(l loss, e api.PolicyEdit, at time.Time) bool {
 	before := w.replacedBy(e)
 	selected := slices.DeleteFunc(l.pods.in(e.Namespace), func(x *identity.Workload) bool { return len(before.Applying(x)) == 0 })
-	if isShadow := before.Len() == 0; isShadow || len(selected) > 0 {
-		return slices.ContainsFunc(selected, func(x *identity.Workload) bool { return l.restricted[x] })
+	if isShadow := before.Len() == 0; !isShadow && len(selected) == 0 {
+		return w.unknownPodsNeed(l, e, at)
 	}
 
-	return slices.ContainsFunc(l.findings, func(f finding) bool {
-		isBeside := e.Namespace == "" || e.Namespace == f.Namespace
-		sharesPods := func(other api.PolicyEdit) bool {
-			reaches := other.Namespace == "" || isBeside && other.Namespace == f.Namespace
-			return reaches && slices.ContainsFunc(w.replacedBy(other).Policies(), func(p *policy.Policy) bool {
-				return maySelectSame(p, before.Policies()[0])
-			})
-		}
-		return slices.ContainsFunc(f.causes, func(c cause) bool {
-			return c.at.Sub(at).Abs() < sameCause && (isBeside && len(c.modes) > 0 || slices.ContainsFunc(c.policies, sharesPods))
-		})
+	_, returns := l.restored[e.PolicyName]
+	return slices.ContainsFunc(selected, func(x *identity.Workload) bool {
+		gained, isRestricted := l.restricted[x]
+		return isRestricted && (gained != 0 || returns || l.keepsCall(e, x))
 	})
+}
+
+// keepsCall reports whether a deleted policy would allow a call of a pod that passes now, and that the undos block.
+func (l loss) keepsCall(e api.PolicyEdit, x *identity.Workload) bool {
+	with := setWith(l.after.Policies.Set, map[api.PolicyName]string{e.PolicyName: e.Before})
+	c, now := newComparison(l.state.View, l.after.Policies.Set), l.state.Policies.Set
+	return with != nil && (c.blocksCommonCall(x, policy.Ingress, with, now) || c.blocksCommonCall(x, policy.Egress, with, now))
+}
+
+// unknownPodsNeed reports whether a deleted policy without a known pod must return. It may be that of a job which has not run yet,
+// so it counts if it was deleted with a cause, and the undos may restrict its pods.
+func (w *Watcher) unknownPodsNeed(l loss, e api.PolicyEdit, at time.Time) bool {
+	isNear := func(c cause) bool { return c.at.Sub(at).Abs() < sameCause }
+	if !slices.ContainsFunc(l.findings, func(f finding) bool { return slices.ContainsFunc(f.causes, isNear) }) {
+		return false
+	}
+
+	sharesPods := func(p *policy.Policy) bool { return maySelectSame(p, w.replacedBy(e).Policies()[0]) }
+	for name, value := range l.restored {
+		if name.Namespace != e.Namespace && name.Namespace != "" && e.Namespace != "" {
+			continue
+		}
+		if isMode := name.Kind == ""; isMode || slices.ContainsFunc(w.replacedBy(api.PolicyEdit{PolicyName: name, Before: value}).Policies(), sharesPods) {
+			return true
+		}
+	}
+	return false
 }
 
 // maySelectSame is false if two policies require different values of a pod's label.

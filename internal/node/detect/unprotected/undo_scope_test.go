@@ -56,15 +56,25 @@ func TestScopeAndOrderOfUndos(t *testing.T) {
 		{"it does not need a permission for another port",
 			specs{"shop/guard": guard, "shop/ssh": allowing("app: web", 22), "shop/web": webOwn},
 			func(r *rig) { r.deleteInTurn("shop/guard"); r.pass(time.Hour); r.deleteInTurn("shop/ssh") }, "it: bulkhead undo 2;"},
-		{"an isolated pod needs the permission that the undo takes",
-			specs{"shop/metrics": isolating("app: db", 9090), "shop/web": webOwn, "shop/web-metrics": allowing("app: web", 9090)},
+		{"an isolated pod needs only the permission that the undo takes",
+			specs{
+				"shop/metrics": isolating("app: db", 9090), "shop/web": webOwn,
+				"shop/web-metrics": allowing("app: web", 9090), "shop/ssh": allowing("app: web", 22),
+			},
 			func(r *rig) {
 				r.object("shop/metrics", isolating("app: web", 9090))
 				r.pass(5 * time.Second)
-				r.deleteInTurn("shop/web-metrics")
+				r.deleteInTurn("shop/web-metrics shop/ssh")
 			}, "it: bulkhead undo 3 && bulkhead undo 2;"},
 		{"one change deletes a Deny rule and its exception", specs{"shop/guard": guard, "shop/except": exception, "shop/web": webOwn},
 			func(r *rig) { r.objects(specs{"shop/guard": "", "shop/except": ""}) }, "it: bulkhead undo 2;"},
+		{"the exception is newer than the first loss", specs{"shop/guard": guard, "shop/web": webOwn, "shop/db": dbOut}, func(r *rig) {
+			r.deleteInTurn("shop/db")
+			r.pass(time.Hour)
+			r.object("shop/except", exception)
+			r.pass(time.Hour)
+			r.deleteInTurn("shop/guard shop/except")
+		}, "it: bulkhead undo 5 && bulkhead undo 4 && bulkhead undo 2;"},
 		{"the exception returns first",
 			specs{"shop/guard": guard, "shop/except": exception, "shop/web": webOwn, "shop/in": closeIn, "shop/out": closeOut},
 			inTurn("shop/except shop/guard shop/out"), "it: bulkhead undo 2 && bulkhead undo 3 && bulkhead undo 4;"},
@@ -77,6 +87,9 @@ func TestScopeAndOrderOfUndos(t *testing.T) {
 		{"a policy without a pod is deleted with the loss", withUnused, inTurn("shop/unused shop/closed"), "it: bulkhead undo 2 && bulkhead undo 3;"},
 		{"it selects other pods than the lost policy", specs{"shop/db": dbOut, "shop/unused": allowing("app: job", 80)},
 			inTurn("shop/unused shop/db"), "it: bulkhead undo 3;"},
+		{"it may select the pods of another policy that returns",
+			specs{"shop/db": dbOut, "shop/batch": isolating("tier: batch", 81), "shop/unused": allowing("app: job", 80)},
+			inTurn("shop/batch shop/db shop/unused"), "it: bulkhead undo 4 && bulkhead undo 2 && bulkhead undo 3;"},
 		{"it is deleted later", withUnused, anHourLater(specs{"shop/unused": ""}), "it: bulkhead undo 2;"},
 		{"it is renamed later", withUnused, anHourLater(specs{"shop/unused": "", "shop/job": allowing("app: job", 80)}), "it: bulkhead undo 2;"},
 		{"it is deleted later, and then gets a pod", withUnused, func(r *rig) {

@@ -208,8 +208,8 @@ func (w *Watcher) noteUntried(f finding, current *comparison) {
 	}
 }
 
-// enforcesUntried reports whether some undos, which lead to a set, may block a call that was allowed before a loss.
-func (w *Watcher) enforcesUntried(l loss, restricted []finding, result rewind, set *policy.Set) bool {
+// enforcesUntried reports whether some undos may block a call that was allowed before a loss.
+func (w *Watcher) enforcesUntried(l loss, restricted []finding, result rewind) bool {
 	// The undos may revert the first writes of the loss too, such as the deletion of a Deny rule.
 	reverted := map[[2]*policy.Set]*policy.Set{}
 	withoutFirstWrites := func(before, latest *policy.Set) *policy.Set {
@@ -224,7 +224,7 @@ func (w *Watcher) enforcesUntried(l loss, restricted []finding, result rewind, s
 		return reverted[key]
 	}
 
-	restored := newComparison(l.state.View, set)
+	restored := newComparison(l.state.View, l.after.Policies.Set)
 	narrows := func(f finding, enforced []enforcement) bool {
 		earlier := slices.Clone(enforced)
 		for i, e := range earlier {
