@@ -9,6 +9,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
+	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
 // An undo restores a default deny, a Deny rule or a mode for every pod that it selects, also for those that its alert does not
@@ -97,11 +98,32 @@ func (w *Watcher) restrictedByUndos(ctx context.Context, l loss, steps undos) []
 	})
 }
 
-// enforcedBefore returns the policies that were enforced until each part of a loss. They are those of its earliest service, in
-// a namespace if it has one there, because they include what commands have written there.
+// enforcedBefore returns the policies that were enforced until each part of a loss. The first are those of its earliest service,
+// in a namespace if it has one there, because they include what commands have written there.
 func (w *Watcher) enforcedBefore(l loss, namespace string) []enforcement {
 	earliest := slices.MinFunc(l.findings, func(a, b finding) int {
 		return cmp.Or(ordered.CompareBool(a.Namespace != namespace, b.Namespace != namespace), a.began.Compare(b.began))
 	})
-	return w.lapseOf(earliest.subject).enforced
+	all := w.lapseOf(earliest.subject).enforced
+	first := min(len(all), 1)
+	if len(all) > 1 && all[1].isLatest {
+		first = 2
+	}
+	list := slices.Clone(all[:first])
+
+	// The later sets lack what was lost by then. That differs between pods, so they get what the undos restore.
+	isListed := map[*policy.Set]bool{}
+	for _, e := range list {
+		isListed[e.set] = true
+	}
+	for _, f := range l.findings {
+		for i, e := range w.lapseOf(f.subject).enforced {
+			if i > 0 && !isListed[e.set] {
+				isListed[e.set] = true
+				e.set, e.lost, e.isLatest = cmp.Or(setWith(e.set, l.restored), e.set), 0, false
+				list = append(list, e)
+			}
+		}
+	}
+	return list
 }

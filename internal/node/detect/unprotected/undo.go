@@ -49,11 +49,12 @@ func (w *Watcher) undoing(ctx context.Context, l loss) []advice.Advice {
 			return nil
 		}
 
-		known, restricted := len(l.restricted)+len(l.restored), w.restrictedByUndos(ctx, l, steps)
+		known := len(l.restricted) + len(l.restored)
+		maps.Copy(l.restored, steps.values())
+		restricted := w.restrictedByUndos(ctx, l, steps)
 		for _, f := range restricted {
 			l.restricted[f.workloads[0]] |= f.lost &^ f.now.active()
 		}
-		maps.Copy(l.restored, steps.values())
 		if len(l.restricted)+len(l.restored) > known {
 			continue
 		}

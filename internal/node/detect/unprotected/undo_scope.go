@@ -18,8 +18,11 @@ import (
 // split returns the edits of a change that the advice must revert, and the others. at is the time of the change.
 func (w *Watcher) split(l loss, c edits, at time.Time, later rewind) (part, rest edits) {
 	named := byNamespace(l.findings)
+	isWithCause := slices.ContainsFunc(l.findings, func(f finding) bool {
+		return slices.ContainsFunc(f.causes, func(why cause) bool { return why.at.Sub(at).Abs() < sameCause })
+	})
 	for _, e := range c.policies {
-		if w.namedNeed(l, named[e.Namespace], e, later) || e.Removed && w.bystandersNeed(l, e, at) {
+		if w.namedNeed(l, named[e.Namespace], e, later, isWithCause) || e.Removed && w.restrictedNeed(l, e, isWithCause) {
 			part.policies = append(part.policies, e)
 		} else {
 			rest.policies = append(rest.policies, e)
@@ -38,8 +41,8 @@ func (w *Watcher) split(l loss, c edits, at time.Time, later rewind) (part, rest
 	return part, rest
 }
 
-// namedNeed reports whether an edit has caused one of some findings, or has deleted one of their policies.
-func (w *Watcher) namedNeed(l loss, named []finding, e api.PolicyEdit, later rewind) bool {
+// namedNeed reports whether an edit has caused one of some findings, or has deleted one of their policies with a cause.
+func (w *Watcher) namedNeed(l loss, named []finding, e api.PolicyEdit, later rewind, isWithCause bool) bool {
 	if len(named) == 0 {
 		return false
 	}
@@ -51,24 +54,36 @@ func (w *Watcher) namedNeed(l loss, named []finding, e api.PolicyEdit, later rew
 
 		// A second wide rule takes nothing more, so it is no cause.
 		opens := f.isOpenedBy(afterLater) && !f.isOpenedBy(before.Find(key))
-		return opens || concerns && (e.Removed || f.isCausedBy(edits{policies: []api.PolicyEdit{e}}))
+		return opens || concerns && (e.Removed && isWithCause || f.isCausedBy(edits{policies: []api.PolicyEdit{e}}))
 	})
 }
 
-// bystandersNeed reports whether a deleted policy must return for a pod that the undos restrict. One that gains protection gets
-// all its policies, and one that was isolated throughout only those that keep a call working.
-func (w *Watcher) bystandersNeed(l loss, e api.PolicyEdit, at time.Time) bool {
+// restrictedNeed reports whether a deleted policy must return for a pod that the undos restrict. The pod gets all its policies for
+// the protection that it gains, and of the others only those that keep a call working.
+func (w *Watcher) restrictedNeed(l loss, e api.PolicyEdit, isWithCause bool) bool {
 	before := w.replacedBy(e)
 	selected := slices.DeleteFunc(l.pods.in(e.Namespace), func(x *identity.Workload) bool { return len(before.Applying(x)) == 0 })
 	if isShadow := before.Len() == 0; !isShadow && len(selected) == 0 {
-		return w.unknownPodsNeed(l, e, at)
+		return isWithCause && w.mayRestrictPodsOf(l, before.Policies()[0]) // it may be that of a job which has not run yet
 	}
 
 	_, returns := l.restored[e.PolicyName]
 	return slices.ContainsFunc(selected, func(x *identity.Workload) bool {
 		gained, isRestricted := l.restricted[x]
-		return isRestricted && (gained != 0 || returns || l.keepsCall(e, x))
+		return isRestricted && (returns || concerns(before, x, gained) || l.keepsCall(e, x))
 	})
+}
+
+// concerns reports whether the policies of a set may matter for some parts of a pod.
+func concerns(set *policy.Set, x *identity.Workload, p parts) bool {
+	for d, side := range sides {
+		own := side.isolated | side.pods | side.world
+		if p&own != 0 && len(set.About(x, d)) > 0 {
+			return true
+		}
+		p &^= own
+	}
+	return p != 0
 }
 
 // keepsCall reports whether a deleted policy would allow a call of a pod that passes now, and that the undos block.
@@ -78,20 +93,18 @@ func (l loss) keepsCall(e api.PolicyEdit, x *identity.Workload) bool {
 	return with != nil && (c.blocksCommonCall(x, policy.Ingress, with, now) || c.blocksCommonCall(x, policy.Egress, with, now))
 }
 
-// unknownPodsNeed reports whether a deleted policy without a known pod must return. It may be that of a job which has not run yet,
-// so it counts if it was deleted with a cause, and the undos may restrict its pods.
-func (w *Watcher) unknownPodsNeed(l loss, e api.PolicyEdit, at time.Time) bool {
-	isNear := func(c cause) bool { return c.at.Sub(at).Abs() < sameCause }
-	if !slices.ContainsFunc(l.findings, func(f finding) bool { return slices.ContainsFunc(f.causes, isNear) }) {
-		return false
+// mayRestrictPodsOf reports whether the undos may restrict a pod that a policy selects.
+func (w *Watcher) mayRestrictPodsOf(l loss, p *policy.Policy) bool {
+	restricts := func(restored *policy.Policy) bool {
+		isReplaced := l.state.Policies.Set.Find(restored.Key()) != nil // by a version that may allow more
+		denies := restored.Denies(policy.Ingress) || restored.Denies(policy.Egress) || restored.Spec.Lookups != nil
+		return (denies || isReplaced || carriesMode(restored)) && maySelectSame(restored, p)
 	}
-
-	sharesPods := func(p *policy.Policy) bool { return maySelectSame(p, w.replacedBy(e).Policies()[0]) }
 	for name, value := range l.restored {
-		if name.Namespace != e.Namespace && name.Namespace != "" && e.Namespace != "" {
+		if name.Namespace != p.Namespace && name.Namespace != "" && p.Namespace != "" {
 			continue
 		}
-		if isMode := name.Kind == ""; isMode || slices.ContainsFunc(w.replacedBy(api.PolicyEdit{PolicyName: name, Before: value}).Policies(), sharesPods) {
+		if isMode := name.Kind == ""; isMode || slices.ContainsFunc(w.replacedBy(api.PolicyEdit{PolicyName: name, Before: value}).Policies(), restricts) {
 			return true
 		}
 	}

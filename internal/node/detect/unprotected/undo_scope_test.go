@@ -78,6 +78,16 @@ func TestScopeAndOrderOfUndos(t *testing.T) {
 		{"the exception returns first",
 			specs{"shop/guard": guard, "shop/except": exception, "shop/web": webOwn, "shop/in": closeIn, "shop/out": closeOut},
 			inTurn("shop/except shop/guard shop/out"), "it: bulkhead undo 2 && bulkhead undo 3 && bulkhead undo 4;"},
+		{"a second loss follows that of the default deny", specs{"shop/closed": closeIn, "shop/out": closeOut, "shop/db": isolating("app: db", 5432)},
+			func(r *rig) {
+				r.end("shop/web")
+				r.objects(specs{"shop/closed": "", "shop/out": ""})
+				r.pass(time.Hour)
+				r.deleteInTurn("shop/db")
+			}, "it: bulkhead undo 3 && bulkhead undo 2;"},
+		{"a permission in the other direction is revoked later",
+			specs{"shop/closed": closeOut, "shop/in": closeIn, "shop/ssh": allowing("app: db", 22)},
+			anHourLater(specs{"shop/ssh": ""}), "it: bulkhead undo 2;"},
 		{"two policies each isolate a pod", specs{"shop/a": isolating("app: db", 80), "shop/b": isolating("app: db", 81)},
 			inTurn("shop/a shop/b"), "bulkhead protect shop/db;"},
 		{"their mode returns after them", specs{"shop/a": isolating("app: db", 80), "shop/b": isolating("app: db", 81)},
@@ -90,6 +100,9 @@ func TestScopeAndOrderOfUndos(t *testing.T) {
 		{"it may select the pods of another policy that returns",
 			specs{"shop/db": dbOut, "shop/batch": isolating("tier: batch", 81), "shop/unused": allowing("app: job", 80)},
 			inTurn("shop/batch shop/db shop/unused"), "it: bulkhead undo 4 && bulkhead undo 2 && bulkhead undo 3;"},
+		{"the other policy only allows",
+			specs{"shop/db": dbOut, "shop/all": "podSelector: {}, isolate: false, ingress: [{ports: [{port: 9090}]}]", "shop/unused": allowing("app: job", 80)},
+			inTurn("shop/unused shop/all shop/db"), "it: bulkhead undo 3 && bulkhead undo 4;"},
 		{"it is deleted later", withUnused, anHourLater(specs{"shop/unused": ""}), "it: bulkhead undo 2;"},
 		{"it is renamed later", withUnused, anHourLater(specs{"shop/unused": "", "shop/job": allowing("app: job", 80)}), "it: bulkhead undo 2;"},
 		{"it is deleted later, and then gets a pod", withUnused, func(r *rig) {
