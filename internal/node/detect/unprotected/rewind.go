@@ -70,11 +70,13 @@ type rewind struct {
 	current *policy.Set
 	values  map[api.PolicyName]string // of the policies and modes that later changes have edited, after that advice
 	pinned  map[api.PolicyName]bool   // one of those edits stays
-	undone  map[api.PolicyName]bool   // the advice reverts the oldest of them
+
+	replaced  map[api.PolicyName]string   // the version that the oldest of those edits has replaced
+	takenBack map[api.PolicyName][]string // the versions that the reverted ones have written
 }
 
 func newRewind(current *policy.Set) rewind {
-	return rewind{current, map[api.PolicyName]string{}, map[api.PolicyName]bool{}, map[api.PolicyName]bool{}}
+	return rewind{current, map[api.PolicyName]string{}, map[api.PolicyName]bool{}, map[api.PolicyName]string{}, map[api.PolicyName][]string{}}
 }
 
 // policy returns a policy after the advice for the later changes, or nil.
@@ -102,13 +104,18 @@ func (r rewind) losesReplacement(w write) bool {
 	return r.isReplaced(w) && r.values[w.PolicyName] == "" && !r.pinned[w.PolicyName]
 }
 
+// takesBack reports whether the advice reverts an edit that has written the version of a policy in a set.
+func (r rewind) takesBack(set *policy.Set, name api.PolicyName) bool {
+	return slices.ContainsFunc(r.takenBack[name], func(text string) bool { return policyhistory.SameVersion(text, textIn(set, name)) })
+}
+
 // keep notes edits that the advice does not revert.
 func (r rewind) keep(e edits) {
 	for _, w := range e.writes() {
 		if _, edited := r.values[w.PolicyName]; !edited {
 			r.values[w.PolicyName] = cmp.Or(w.mode, textIn(r.current, w.PolicyName))
 		}
-		r.pinned[w.PolicyName], r.undone[w.PolicyName] = true, false
+		r.pinned[w.PolicyName], r.replaced[w.PolicyName] = true, w.before
 	}
 }
 
@@ -118,7 +125,12 @@ func (r rewind) revert(e edits) bool {
 		if !r.isRestored(w) && (r.pinned[w.PolicyName] || r.isReplaced(w)) {
 			return false
 		}
-		r.values[w.PolicyName], r.undone[w.PolicyName] = w.before, true
+		written, edited := r.replaced[w.PolicyName]
+		if !edited {
+			written = textIn(r.current, w.PolicyName)
+		}
+		r.takenBack[w.PolicyName] = append(r.takenBack[w.PolicyName], written)
+		r.values[w.PolicyName], r.replaced[w.PolicyName] = w.before, w.before
 	}
 	return true
 }

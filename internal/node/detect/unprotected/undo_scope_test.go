@@ -122,6 +122,23 @@ func TestScopeAndOrderOfUndos(t *testing.T) {
 				r.objects(specs{"shop/db": "", "shop/job": ""})
 			}, "it: bulkhead undo 2;"},
 
+		{"a command has just created the policy of a stopped job that gets a wide rule first", specs{"shop/web": webIngress}, func(r *rig) {
+			r.run("shop/new")
+			r.end("shop/new")
+			r.command("shop/new", forNew)
+			r.object("shop/new", forNew+wide)
+			r.object("shop/web", webIngress+wide)
+		}, "it: bulkhead undo 3;"},
+		{"that command is older, and another one follows", specs{"shop/web": webIngress}, func(r *rig) {
+			r.run("shop/new")
+			r.end("shop/new")
+			r.command("shop/new", forNew)
+			r.pass(10 * time.Second)
+			r.command("shop/db", dbOut)
+			r.object("shop/new", forNew+wide)
+			r.object("shop/web", webIngress+wide)
+		}, "it: bulkhead undo 4;"},
+
 		{"a service loses its exception from the mode", specs{"shop/closed": closeIn}, func(r *rig) {
 			r.label("shop", map[string]string{"": "enforce", "web": "learn"})
 			r.ack(r.expect("shop/web lost").ID)

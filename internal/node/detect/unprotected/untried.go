@@ -212,12 +212,14 @@ func (w *Watcher) noteUntried(f finding, current *comparison) {
 func (w *Watcher) enforcesUntried(l loss, restricted []finding, result rewind) bool {
 	// The undos may revert the first writes of the loss too, such as the deletion of a Deny rule.
 	reverted := map[[2]*policy.Set]*policy.Set{}
-	withoutFirstWrites := func(before, latest *policy.Set) *policy.Set {
-		key := [2]*policy.Set{before, latest}
+	withoutFirstWrites := func(before enforcement, latest *policy.Set) *policy.Set {
+		key := [2]*policy.Set{before.set, latest}
 		if reverted[key] == nil {
-			texts := maps.Clone(result.values)
+			texts := maps.Clone(l.restored)
 			maps.DeleteFunc(texts, func(name api.PolicyName, text string) bool {
-				return !result.undone[name] || text != textIn(before, name)
+				commanded, isCommanded := before.commanded[name]
+				isEarlier := text == textIn(before.set, name) || isCommanded && policyhistory.SameVersion(text, commanded)
+				return !isEarlier || !result.takesBack(latest, name)
 			})
 			reverted[key] = cmp.Or(setWith(latest, texts), latest)
 		}
@@ -229,7 +231,7 @@ func (w *Watcher) enforcesUntried(l loss, restricted []finding, result rewind) b
 		earlier := slices.Clone(enforced)
 		for i, e := range earlier {
 			if e.isLatest && i > 0 {
-				earlier[i].set = withoutFirstWrites(earlier[i-1].set, e.set)
+				earlier[i].set = withoutFirstWrites(earlier[i-1], e.set)
 			}
 		}
 		return restored.narrows(earlier, f)
