@@ -23,7 +23,8 @@ type loss struct {
 	state    *state.State
 	findings []finding
 
-	pods population
+	pods      population
+	commanded map[api.PolicyName]string // the modes that commands have set just before it
 
 	// What the undos lead to, as far as they are known. The maps only grow.
 	after      *state.State
@@ -37,7 +38,8 @@ func (w *Watcher) undoing(ctx context.Context, l loss) []advice.Advice {
 	if len(l.findings) == 0 || len(l.findings) <= maxNamed && !slices.ContainsFunc(l.findings, l.needsUndo) {
 		return nil
 	}
-	l.pods, l.restricted, l.restored = w.populationOf(l.state), map[*identity.Workload]parts{}, map[api.PolicyName]string{}
+	l.pods, l.commanded = w.populationOf(l.state), map[api.PolicyName]string{}
+	l.restricted, l.restored = map[*identity.Workload]parts{}, map[api.PolicyName]string{}
 
 	// Restoring the policies of one pod can restrict another.
 	for read := (journals{}); ; {
@@ -101,6 +103,11 @@ func (w *Watcher) undosFor(ctx context.Context, read journals, l loss) (undos, r
 		// A policy that only allows may be deleted shortly before the one that isolates. Without it, calls would break.
 		if began.Sub(c.time) >= sameCause {
 			break
+		}
+		for _, e := range c.byCommands.modes {
+			if _, isKnown := l.commanded[policyhistory.NameOfMode(e)]; !isKnown && c.time.Before(began) {
+				l.commanded[policyhistory.NameOfMode(e)] = e.Mode
+			}
 		}
 		settled.add(c.byCommands)
 		later.keep(c.byCommands)

@@ -60,21 +60,26 @@ func (list undos) applyTo(s *state.State) *state.State {
 	}
 
 	after := *s.WithSet(set)
-	after.Modes = s.Modes.UnderSet(set)
+	after.Modes = withModes(s.Modes, values).UnderSet(set)
+	return &after
+}
+
+// withModes returns some modes with other labels and annotations of Namespaces. It ignores the names of policies.
+func withModes(modes *state.Modes, values map[api.PolicyName]string) *state.Modes {
 	for name, value := range values {
 		if name.Kind != "" {
 			continue
 		}
-		modes := map[string]policy.Mode{}
-		maps.Copy(modes, after.Modes.Labels[name.Namespace])
+		labels := map[string]policy.Mode{}
+		maps.Copy(labels, modes.Labels[name.Namespace])
 		if mode, err := policy.ParseMode(value); err == nil {
-			modes[name.Name] = mode
+			labels[name.Name] = mode
 		} else {
-			delete(modes, name.Name)
+			delete(labels, name.Name)
 		}
-		after.Modes = after.Modes.WithLabels(name.Namespace, modes)
+		modes = modes.WithLabels(name.Namespace, labels)
 	}
-	return &after
+	return modes
 }
 
 // waitsFor reports whether an undo would conflict with a later change that another one reverts.

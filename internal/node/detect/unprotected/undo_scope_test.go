@@ -7,7 +7,11 @@ import (
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/policyhistory"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/desired"
+	"github.com/bulkhead-firewall/bulkhead/internal/rules/policytext"
+	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
 // allowing returns the spec of a policy that only allows a port of the pods with some labels.
@@ -154,6 +158,15 @@ func TestScopeAndOrderOfUndos(t *testing.T) {
 			r.deleteInTurn("shop/closed")
 			r.label("shop", enforce)
 		}, "bulkhead protect shop/db;"},
+		{"a command has enforced it just before the loss", specs{"shop/closed": closeIn}, func(r *rig) {
+			r.end("shop/web")
+			r.label("shop", map[string]string{"": "enforce", "web": "learn"})
+			r.pass(time.Minute)
+			r.label("shop", enforce)
+			r.journal = []policyhistory.Entry{{Time: r.now, Modes: r.changes[0].Modes}}
+			r.pass(5 * time.Second)
+			r.deleteInTurn("shop/closed")
+		}, "it: bulkhead undo 4;"},
 		{"a new service gets a wide rule with the loss of the mode", specs{"shop/closed": closeIn, "shop/new": forNew}, func(r *rig) {
 			r.label("shop", nil)
 			r.object("shop/new", forNew+wide)
@@ -210,4 +223,32 @@ func TestUndoRestoresThePolicyOfAStoppedPrimary(t *testing.T) {
 	r.pass(time.Minute)
 	r.deleteInTurn("shop/primary")
 	r.expect("restore it: bulkhead undo 3 && bulkhead undo 2;")
+}
+
+// A command writes one policy after the other, so the job gets its mode after the service that the alert names.
+func TestUndoSoonAfterPoliciesHaveBroughtTheirModes(t *testing.T) {
+	r := newRig(t, inKubernetes)
+	r.run("shop/db shop/job")
+	r.end("shop/job")
+	for _, app := range []string{"db", "job"} {
+		r.carrier("shop/"+app, isolating("app: "+app, 80))
+		r.recordCommand()
+	}
+	r.object("shop/db", "")
+	r.object("shop/job", "")
+	r.expect("shop/db lost", "restore it: bulkhead undo 3;")
+}
+
+// carrier is like object, for a policy that carries the mode enforce.
+func (r *rig) carrier(name, spec string) {
+	r.mirror(func(p *desired.Plan) {
+		r.planObject(p, name, spec)
+		namespace, name, _ := strings.Cut(name, "/")
+		ref := state.PolicyRef{Key: policy.Key{Kind: policy.KindPolicy, Namespace: namespace, Name: name}}
+		text := strings.Replace(p.Wanted[ref].Text, "metadata: {", "metadata: {annotations: {"+policy.WorkloadModeAnnotation+": enforce}, ", 1)
+		parsed, err := policytext.Parse(text)
+		r.check(err)
+		parsed.Text = text
+		p.Wanted[ref] = state.Policy{Policy: *parsed, From: state.SourceKubernetes, Applied: p.At}
+	})
 }

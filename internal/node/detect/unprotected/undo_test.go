@@ -16,6 +16,11 @@ import (
 // command is like object, for a command of the plugin. It then lets five seconds pass.
 func (r *rig) command(name, spec string) {
 	r.object(name, spec)
+	r.recordCommand()
+}
+
+// recordCommand makes the last edit of a policy that of a command, and lets five seconds pass.
+func (r *rig) recordCommand() {
 	seen := r.changes[0].Policies[len(r.changes[0].Policies)-1]
 	written := api.PolicyText{PolicyName: seen.PolicyName, Before: seen.Before}
 	if !seen.Removed {

@@ -252,12 +252,27 @@ func (w *Watcher) enforcesUntried(l loss, restricted []finding, result rewind) b
 		if namespace == "" || len(enforced) == 0 {
 			continue
 		}
+		modes := l.modesBefore(enforced)
 		wasExempt := func(f finding) bool {
-			return !isNamed[f.subject] && enforced[0].modes != nil && modeOf(enforced[0].modes, f.workloads[0]) != policy.Enforce
+			enforces := func(m *state.Modes) bool { return modeOf(m, f.workloads[0]) == policy.Enforce }
+			return !isNamed[f.subject] && len(modes) > 0 && !slices.ContainsFunc(modes, enforces)
 		}
 		if slices.ContainsFunc(list, func(f finding) bool { return wasExempt(f) || narrows(f, enforced) }) {
 			return true
 		}
 	}
 	return false
+}
+
+// modesBefore returns the modes before a loss, without and with those that the last policies before it carried. It returns nil if
+// this daemon has not seen the loss begin.
+func (l loss) modesBefore(enforced []enforcement) []*state.Modes {
+	if enforced[0].modes == nil {
+		return nil
+	}
+	modes := withModes(enforced[0].modes, l.commanded)
+	if len(enforced) > 1 && enforced[1].isLatest {
+		return []*state.Modes{modes, modes.UnderSet(enforced[1].set)}
+	}
+	return []*state.Modes{modes}
 }
