@@ -60,11 +60,21 @@ func (w *Watcher) undoing(ctx context.Context, l loss) []advice.Advice {
 		if len(l.restricted)+len(l.restored) > known {
 			continue
 		}
-		if slices.ContainsFunc(steps, func(u undo) bool { return u.isPartial }) {
+		if slices.ContainsFunc(steps, func(u undo) bool { return u.isPartial }) || w.outlastsUndos(l) {
 			return nil
 		}
 		return w.checkedUndos(l, restricted, steps, later)
 	}
+}
+
+// outlastsUndos reports whether a pod would still lack something after the undos, although its labels are unchanged.
+func (w *Watcher) outlastsUndos(l loss) bool {
+	return slices.ContainsFunc(l.findings, func(f finding) bool {
+		r := w.records[f.subject]
+		return slices.ContainsFunc(f.present, func(x *identity.Workload) bool {
+			return r.labeled(x).SameLabels(x) && r.lostBy(l.after, f.subject, x)&f.lostBy[x] != 0
+		})
+	})
 }
 
 // checkedUndos returns the commands of some undos, or nil if they may break a call. The comparison is costly, so it is kept.

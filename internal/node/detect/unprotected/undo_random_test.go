@@ -1,6 +1,7 @@
 package unprotected_test
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"math/rand/v2"
@@ -22,6 +23,7 @@ type setting struct {
 	port     int // 0 for none
 	denies   bool
 	priority int
+	isWide   bool // it has a further rule that allows everything
 }
 
 const modeSetting = "mode"
@@ -35,11 +37,15 @@ func (s setting) spec() string {
 		text = "podSelector: {matchLabels: {app: " + s.app + "}}"
 	}
 	text += map[bool]string{true: ", policyTypes: [Ingress]", false: ", isolate: false"}[s.isolates]
+	var rules []string
 	if s.port != 0 {
 		action := map[bool]string{true: "Deny", false: "Allow"}[s.denies]
-		text += fmt.Sprintf(", priority: %d, ingress: [{action: %s, ports: [{port: %d}]}]", s.priority, action, s.port)
+		rules = append(rules, fmt.Sprintf("{action: %s, ports: [{port: %d}]}", action, s.port))
 	}
-	return text
+	if s.isWide {
+		rules = append(rules, "{}")
+	}
+	return fmt.Sprintf("%s, priority: %d, ingress: [%s]", text, cmp.Or(s.priority, 40), strings.Join(rules, ", "))
 }
 
 // settings is a model of the namespace shop that shares no code with the product.
@@ -56,7 +62,7 @@ func (all settings) passes(c call) bool {
 	var first setting // that has a rule for the call
 	for name, s := range all {
 		if name != modeSetting && s.exists && (s.app == "" || s.app == c.app) {
-			if s.port == c.port && (!first.exists || s.priority < first.priority) {
+			if (s.port == c.port || s.isWide) && (!first.exists || cmp.Or(s.priority, 40) < cmp.Or(first.priority, 40)) {
 				first = s
 			}
 			isolated = isolated || s.isolates
@@ -69,6 +75,7 @@ func (all settings) passes(c call) bool {
 type team struct {
 	*rig
 	random  *rand.Rand
+	first   settings
 	current settings
 	before  map[uint64]settings    // the values that each change has replaced
 	blocked map[call]time.Duration // has the calls that passed at first
@@ -96,6 +103,7 @@ func newTeam(t *testing.T, random *rand.Rand, policies int) *team {
 		m.set("guard", setting{exists: true, isolates: random.IntN(2) == 0, port: 80, denies: true, priority: 20})
 	}
 	m.set(modeSetting, setting{exists: true})
+	m.first = maps.Clone(m.current)
 	maps.DeleteFunc(m.blocked, func(c call, _ time.Duration) bool { return !m.current.passes(c) })
 
 	for _, app := range teamApps[1:] {
@@ -152,15 +160,22 @@ func (m *team) set(name string, s setting) {
 }
 
 // step makes one edit, or starts or stops a service.
-func (m *team) step(mayNarrow bool) {
+func (m *team) step(mayEdit bool) {
 	names := slices.Sorted(maps.Keys(m.current))
 	name := names[m.random.IntN(len(names))]
-	switch s, draw := m.current[name], m.random.IntN(10); {
+	switch s, draw := m.current[name], m.random.IntN(12); {
 	case draw < 2:
 		m.toggle(teamApps[1+draw])
-	case draw == 2 && s.port != 0 && mayNarrow:
+	case draw == 2 && s.port != 0 && mayEdit:
 		s.port += 10
 		m.set(name, s)
+	case draw == 3 && mayEdit:
+		m.set("open", setting{exists: true, isWide: true})
+	case draw == 4 && mayEdit && s.exists && !s.denies && name != modeSetting:
+		s.isWide = true
+		m.set(name, s)
+	case draw == 5 && mayEdit:
+		m.set(name, m.first[name])
 	default:
 		m.set(name, setting{})
 	}
@@ -180,19 +195,19 @@ func (m *team) wait(d time.Duration) {
 		}
 		for _, a := range m.alerts {
 			if a.Details.Acked.IsZero() {
-				m.try(a.Details.Advice)
+				m.try(a)
 			}
 		}
 	}
 }
 
-// try fails if a call breaks after any command of a list. A call was not in use if it was blocked for some time, or if its
-// service has never had a pod.
-func (m *team) try(list []advice.Advice) {
-	after := maps.Clone(m.current)
+// try fails if a call breaks after any undo of an alert, or if shop/db stays open after all of them.
+// A call was not in use if it was blocked for some time, or if its service has never had a pod.
+func (m *team) try(a alert.Alert) {
+	list, after := a.Details.Advice, maps.Clone(m.current)
 	for _, x := range list {
 		if x.Purpose != advice.Undo {
-			continue
+			return
 		}
 		maps.Copy(after, m.before[x.Change])
 		for c, blocked := range m.blocked {
@@ -202,18 +217,23 @@ func (m *team) try(list []advice.Advice) {
 			}
 		}
 	}
+
+	forbidden := call{"db", 22}
+	if strings.Contains(a.Reason, "shop/db") && m.current.passes(forbidden) && !m.first.passes(forbidden) && after.passes(forbidden) {
+		m.t.Fatalf("%v passes after %v; the steps were:\n%s", forbidden, list, strings.Join(m.steps, "\n"))
+	}
 }
 
-func (m *team) play(mayNarrow bool) {
+func (m *team) play(mayEdit bool) {
 	pauses := []time.Duration{0, time.Second, time.Second, 5 * time.Second, 20 * time.Second, time.Minute}
 	for range 6 {
-		m.step(mayNarrow)
+		m.step(mayEdit)
 		m.wait(pauses[m.random.IntN(len(pauses))])
 	}
 	m.wait(time.Minute)
 }
 
-// Whatever another tool deletes or narrows, and whichever services run, no suggested undo breaks a call.
+// Whatever another tool deletes or edits, and whichever services run, the suggested undos end the loss and break no call.
 func TestRandomLossesGetHarmlessUndos(t *testing.T) {
 	seed := testseed.Get(t)
 	for run := range uint64(150) {

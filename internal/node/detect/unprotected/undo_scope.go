@@ -41,7 +41,8 @@ func (w *Watcher) split(l loss, c edits, at time.Time, later rewind) (part, rest
 	return part, rest
 }
 
-// namedNeed reports whether an edit has caused one of some findings, or has deleted one of their policies with a cause.
+// namedNeed reports whether an edit has caused one of some findings, or keeps it from ending. A deleted policy of such a service
+// counts too, if it went with a cause.
 func (w *Watcher) namedNeed(l loss, named []finding, e api.PolicyEdit, later rewind, isWithCause bool) bool {
 	if len(named) == 0 {
 		return false
@@ -50,11 +51,14 @@ func (w *Watcher) namedNeed(l loss, named []finding, e api.PolicyEdit, later rew
 	current, afterLater := l.state.Policies.Set.Find(key), later.policy(e.PolicyName)
 
 	return slices.ContainsFunc(named, func(f finding) bool {
-		concerns := f.isSelectedIn(before) || f.isOpenedBy(current)
+		isCause := (f.isSelectedIn(before) || f.isOpenedBy(current)) && f.isCausedBy(edits{policies: []api.PolicyEdit{e}})
 
-		// A second wide rule takes nothing more, so it is no cause.
+		// After a wide rule, a second one or a deletion takes nothing more, so it is no cause.
 		opens := f.isOpenedBy(afterLater) && !f.isOpenedBy(before.Find(key))
-		return opens || concerns && (e.Removed && isWithCause || f.isCausedBy(edits{policies: []api.PolicyEdit{e}}))
+		needs := func(x *identity.Workload) bool {
+			return len(before.Applying(x)) > 0 && (isWithCause || concerns(before, x, f.lostBy[x]))
+		}
+		return isCause || opens || e.Removed && slices.ContainsFunc(f.lacking(), needs)
 	})
 }
 
@@ -93,18 +97,22 @@ func (l loss) keepsCall(e api.PolicyEdit, x *identity.Workload) bool {
 	return with != nil && (c.blocksCommonCall(x, policy.Ingress, with, now) || c.blocksCommonCall(x, policy.Egress, with, now))
 }
 
-// mayRestrictPodsOf reports whether the undos may restrict a pod that a policy selects.
+// mayRestrictPodsOf reports whether the undos may restrict a pod that a policy selects. They may if they restore a mode or a
+// policy that restricts, or if they take back a version, which may allow more.
 func (w *Watcher) mayRestrictPodsOf(l loss, p *policy.Policy) bool {
 	restricts := func(restored *policy.Policy) bool {
-		isReplaced := l.state.Policies.Set.Find(restored.Key()) != nil // by a version that may allow more
 		denies := restored.Denies(policy.Ingress) || restored.Denies(policy.Egress) || restored.Spec.Lookups != nil
-		return (denies || isReplaced || carriesMode(restored)) && maySelectSame(restored, p)
+		return (denies || carriesMode(restored)) && maySelectSame(restored, p)
 	}
 	for name, value := range l.restored {
 		if name.Namespace != p.Namespace && name.Namespace != "" && p.Namespace != "" {
 			continue
 		}
-		if isMode := name.Kind == ""; isMode || slices.ContainsFunc(w.replacedBy(api.PolicyEdit{PolicyName: name, Before: value}).Policies(), restricts) {
+		isMode, current := name.Kind == "", l.state.Policies.Set.Find(policy.Key(name))
+		if isMode || current != nil && maySelectSame(current, p) {
+			return true
+		}
+		if slices.ContainsFunc(w.replacedBy(api.PolicyEdit{PolicyName: name, Before: value}).Policies(), restricts) {
 			return true
 		}
 	}

@@ -23,12 +23,13 @@ const keepEnforced = 24 * time.Hour
 
 // enforcement has the policies that were enforced for a service before it lost some parts.
 type enforcement struct {
-	set       *policy.Set
-	modes     *state.Modes // at that time; nil if this daemon has not seen the loss begin
-	until     time.Time
-	lost      parts                     // already at that time, so the set says nothing about them
-	isLatest  bool                      // it has the recent changes, which may be the first writes of the loss
-	commanded map[api.PolicyName]string // the versions that commands have given to its policies since
+	set          *policy.Set
+	modes        *state.Modes // at that time; nil if this daemon has not seen the loss begin
+	until        time.Time
+	lost         parts                     // already at that time, so the set says nothing about them
+	isLatest     bool                      // it has the recent changes, which may be the first writes of the loss
+	isDuringLoss bool                      // of another service, so the set says nothing about what it does not restrict for a pod
+	commanded    map[api.PolicyName]string // the versions that commands have given to its policies since
 }
 
 // noteEnforced adds the policies before a loss, or a further part of it, to its lapse. last has those before the current change.
@@ -233,6 +234,9 @@ func (w *Watcher) enforcesUntried(l loss, restricted []finding, result rewind) b
 			if e.isLatest && i > 0 {
 				earlier[i].set = withoutFirstWrites(earlier[i-1], e.set)
 			}
+			if e.isDuringLoss {
+				earlier[i].lost = (isolation | lookups) &^ partsBy(e.set, f.workloads[0])
+			}
 		}
 		return restored.narrows(earlier, f)
 	}
@@ -243,20 +247,13 @@ func (w *Watcher) enforcesUntried(l loss, restricted []finding, result rewind) b
 	}
 
 	// The lapse of a bystander may have begun long ago, for reasons that these undos leave alone.
-	isNamed := map[subject]bool{}
-	for _, f := range l.findings {
-		isNamed[f.subject] = true
-	}
 	for namespace, list := range byNamespace(restricted) {
 		enforced := w.enforcedBefore(l, namespace)
 		if namespace == "" || len(enforced) == 0 {
 			continue
 		}
 		modes := l.modesBefore(enforced)
-		wasExempt := func(f finding) bool {
-			enforces := func(m *state.Modes) bool { return modeOf(m, f.workloads[0]) == policy.Enforce }
-			return !isNamed[f.subject] && len(modes) > 0 && !slices.ContainsFunc(modes, enforces)
-		}
+		wasExempt := func(f finding) bool { return modes != nil && modeOf(modes, f.workloads[0]) != policy.Enforce }
 		if slices.ContainsFunc(list, func(f finding) bool { return wasExempt(f) || narrows(f, enforced) }) {
 			return true
 		}
@@ -264,15 +261,15 @@ func (w *Watcher) enforcesUntried(l loss, restricted []finding, result rewind) b
 	return false
 }
 
-// modesBefore returns the modes before a loss, without and with those that the last policies before it carried. It returns nil if
-// this daemon has not seen the loss begin.
-func (l loss) modesBefore(enforced []enforcement) []*state.Modes {
+// modesBefore returns the modes before a loss, including those that commands have set just before it. It returns nil if this daemon
+// has not seen the loss begin.
+func (l loss) modesBefore(enforced []enforcement) *state.Modes {
 	if enforced[0].modes == nil {
 		return nil
 	}
 	modes := withModes(enforced[0].modes, l.commanded)
 	if len(enforced) > 1 && enforced[1].isLatest {
-		return []*state.Modes{modes, modes.UnderSet(enforced[1].set)}
+		return modes.UnderSet(newComparison(l.state.View, enforced[1].set).withConfirmed(enforced[0]))
 	}
-	return []*state.Modes{modes}
+	return modes
 }
