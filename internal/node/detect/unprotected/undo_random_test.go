@@ -104,7 +104,7 @@ func newTeam(t *testing.T, random *rand.Rand, policies int) *team {
 	}
 	m.set(modeSetting, setting{exists: true})
 	m.first = maps.Clone(m.current)
-	maps.DeleteFunc(m.blocked, func(c call, _ time.Duration) bool { return !m.current.passes(c) })
+	m.forgetBlocked()
 
 	for _, app := range teamApps[1:] {
 		switch random.IntN(4) {
@@ -123,6 +123,10 @@ func newTeam(t *testing.T, random *rand.Rand, policies int) *team {
 	}
 	m.pass(time.Minute)
 	return m
+}
+
+func (m *team) forgetBlocked() {
+	maps.DeleteFunc(m.blocked, func(c call, _ time.Duration) bool { return !m.current.passes(c) })
 }
 
 func (m *team) toggle(app string) {
@@ -176,6 +180,7 @@ func (m *team) step(mayEdit bool) {
 		m.set(name, s)
 	case draw == 5 && mayEdit:
 		m.set(name, m.first[name])
+		m.forgetBlocked() // the team has decided to restore that alone
 	default:
 		m.set(name, setting{})
 	}
