@@ -137,7 +137,7 @@ func providers(set *policy.Set, workloads []*identity.Workload) (names []string)
 	for _, w := range workloads {
 		all := set.Applying(w)
 		essential := slices.DeleteFunc(slices.Clone(all), func(p *policy.Policy) bool {
-			return !p.Isolates(policy.Ingress) && !p.Isolates(policy.Egress) && p.Spec.Lookups == nil && !carriesMode(p)
+			return !p.Isolates(policy.Ingress) && !p.Isolates(policy.Egress) && p.Spec.Lookups == nil && !p.Spec.NoNode && !carriesMode(p)
 		})
 		if len(essential) > 0 {
 			all = essential

@@ -102,7 +102,7 @@ func (l loss) keepsCall(e api.PolicyEdit, x *identity.Workload) bool {
 func (w *Watcher) mayRestrictPodsOf(l loss, p *policy.Policy) bool {
 	restricts := func(restored *policy.Policy) bool {
 		denies := restored.Denies(policy.Ingress) || restored.Denies(policy.Egress) || restored.Spec.Lookups != nil
-		return (denies || carriesMode(restored)) && maySelectSame(restored, p)
+		return (denies || restored.Spec.NoNode || carriesMode(restored)) && maySelectSame(restored, p)
 	}
 	for name, value := range l.restored {
 		if name.Namespace != p.Namespace && name.Namespace != "" && p.Namespace != "" {

@@ -92,6 +92,17 @@ func TestScopeAndOrderOfUndos(t *testing.T) {
 		{"a permission in the other direction is revoked later",
 			specs{"shop/closed": closeOut, "shop/in": closeIn, "shop/ssh": allowing("app: db", 22)},
 			anHourLater(specs{"shop/ssh": ""}), "it: bulkhead undo 2;"},
+		{"the default deny is deleted behind an allow-all", specs{"shop/closed": closeIn}, func(r *rig) {
+			r.object("shop/open", closeIn+", ingress: [{}]")
+			r.pass(time.Hour)
+			r.deleteInTurn("shop/closed")
+		}, "it: bulkhead undo 3 && bulkhead undo 2;"},
+		{"a command follows a loss in two namespaces",
+			specs{"shop/closed": closeIn, "ops/closed": closeIn, "shop/ssh": allowing("app: db", 22)}, func(r *rig) {
+				r.deleteInTurn("shop/closed ops/closed")
+				r.pass(10 * time.Minute)
+				r.command("shop/ssh", "")
+			}, "it: bulkhead undo 3 && bulkhead undo 2;"},
 		{"two policies each isolate a pod", specs{"shop/a": isolating("app: db", 80), "shop/b": isolating("app: db", 81)},
 			inTurn("shop/a shop/b"), "bulkhead protect shop/db;"},
 		{"their mode returns after them", specs{"shop/a": isolating("app: db", 80), "shop/b": isolating("app: db", 81)},
@@ -107,6 +118,11 @@ func TestScopeAndOrderOfUndos(t *testing.T) {
 		{"the other policy only allows",
 			specs{"shop/db": dbOut, "shop/all": "podSelector: {}, isolate: false, ingress: [{ports: [{port: 9090}]}]", "shop/unused": allowing("app: job", 80)},
 			inTurn("shop/unused shop/all shop/db"), "it: bulkhead undo 3 && bulkhead undo 4;"},
+		{"an allow-all has replaced it", withUnused, func(r *rig) {
+			r.object("shop/open", closeIn+", ingress: [{}]")
+			r.pass(time.Second)
+			r.deleteInTurn("shop/unused")
+		}, "it: bulkhead undo 3 && bulkhead undo 2;"},
 		{"it is deleted later", withUnused, anHourLater(specs{"shop/unused": ""}), "it: bulkhead undo 2;"},
 		{"it is renamed later", withUnused, anHourLater(specs{"shop/unused": "", "shop/job": allowing("app: job", 80)}), "it: bulkhead undo 2;"},
 		{"it is deleted later, and then gets a pod", withUnused, func(r *rig) {
@@ -158,6 +174,14 @@ func TestScopeAndOrderOfUndos(t *testing.T) {
 			r.deleteInTurn("shop/closed")
 			r.label("shop", enforce)
 		}, "bulkhead protect shop/db;"},
+		{"a policy of the same commit brings its mode", specs{"shop/closed": closeIn}, func(r *rig) {
+			r.label("shop", map[string]string{"db": "enforce"})
+			r.ack(r.expect("shop/web lost").ID)
+			r.pass(time.Minute)
+			r.carrier("shop/web", webOut)
+			r.pass(time.Second)
+			r.deleteInTurn("shop/closed")
+		}, "bulkhead protect shop/db"},
 		{"a command has enforced it just before the loss", specs{"shop/closed": closeIn}, func(r *rig) {
 			r.end("shop/web")
 			r.label("shop", map[string]string{"": "enforce", "web": "learn"})

@@ -584,3 +584,16 @@ func TestUndoOfAWideRuleSparesEarlierEdits(t *testing.T) {
 	r.object("shop/web", egress+", ingress: [{from: [{namespaceSelector: {}}]}]")
 	r.expect("restore it: bulkhead undo 3;")
 }
+
+// The policy that closes the node isolates nothing, but the record must name it, or its deletion would not be recognized.
+func TestCommandOpensTheNode(t *testing.T) {
+	r := newRig(t, inKubernetes)
+	r.run("shop/web")
+	r.object("shop/web", webIngress)
+	r.object("shop/web-node", "podSelector: {matchLabels: {app: web}}, isolate: false, allowNode: false")
+	r.label("shop", enforce)
+	r.expect()
+
+	r.command("shop/web-node", "")
+	r.expect()
+}
