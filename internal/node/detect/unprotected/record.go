@@ -134,10 +134,13 @@ func (w *Watcher) put(sub subject, r record) {
 // providers names the policies that give some workloads their protection. A policy that only adds rules is left out, so that
 // one for the whole cluster does not change every record.
 func providers(set *policy.Set, workloads []*identity.Workload) (names []string) {
+	isolates := func(p *policy.Policy) bool { return p.Isolates(policy.Ingress) || p.Isolates(policy.Egress) }
 	for _, w := range workloads {
 		all := set.Applying(w)
+		isIsolated := slices.ContainsFunc(all, isolates)
 		essential := slices.DeleteFunc(slices.Clone(all), func(p *policy.Policy) bool {
-			return !p.Isolates(policy.Ingress) && !p.Isolates(policy.Egress) && p.Spec.Lookups == nil && !p.Spec.NoNode && !carriesMode(p)
+			denies := isolates(p) || !isIsolated && (p.Denies(policy.Ingress) || p.Denies(policy.Egress))
+			return !denies && p.Spec.Lookups == nil && !p.Spec.NoNode && !carriesMode(p)
 		})
 		if len(essential) > 0 {
 			all = essential

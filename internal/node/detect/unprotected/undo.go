@@ -25,6 +25,7 @@ type loss struct {
 
 	pods      population
 	commanded map[api.PolicyName]string // the modes that commands have set just before it
+	overruled map[api.PolicyName]string // the versions of policies and modes that commands have replaced since it began
 
 	// What the undos lead to, as far as they are known. The maps only grow.
 	after      *state.State
@@ -38,7 +39,8 @@ func (w *Watcher) undoing(ctx context.Context, l loss) []advice.Advice {
 	if len(l.findings) == 0 || len(l.findings) <= maxNamed && !slices.ContainsFunc(l.findings, l.needsUndo) {
 		return nil
 	}
-	l.pods, l.commanded = w.populationOf(l.state), map[api.PolicyName]string{}
+	l.pods = w.populationOf(l.state)
+	l.commanded, l.overruled = map[api.PolicyName]string{}, map[api.PolicyName]string{}
 	l.restricted, l.restored = map[*identity.Workload]parts{}, map[api.PolicyName]string{}
 
 	// Restoring the policies of one pod can restrict another.
@@ -68,11 +70,14 @@ func (w *Watcher) undoing(ctx context.Context, l loss) []advice.Advice {
 }
 
 // outlastsUndos reports whether a pod would still lack something after the undos, although its labels are unchanged.
+// What a later command has taken does not count.
 func (w *Watcher) outlastsUndos(l loss) bool {
+	withoutCommands := cmp.Or(withValues(l.after, l.overruled), l.after)
 	return slices.ContainsFunc(l.findings, func(f finding) bool {
 		r := w.records[f.subject]
 		return slices.ContainsFunc(f.present, func(x *identity.Workload) bool {
-			return r.labeled(x).SameLabels(x) && r.lostBy(l.after, f.subject, x)&f.lostBy[x] != 0
+			remaining := f.lostBy[x] & r.lostBy(l.after, f.subject, x) & r.lostBy(withoutCommands, f.subject, x)
+			return remaining != 0 && r.labeled(x).SameLabels(x)
 		})
 	})
 }
@@ -114,11 +119,7 @@ func (w *Watcher) undosFor(ctx context.Context, read journals, l loss) (undos, r
 		if began.Sub(c.time) >= sameCause {
 			break
 		}
-		for _, e := range c.byCommands.modes {
-			if _, isKnown := l.commanded[policyhistory.NameOfMode(e)]; !isKnown && c.time.Before(began) {
-				l.commanded[policyhistory.NameOfMode(e)] = e.Mode
-			}
-		}
+		l.noteCommands(c, began)
 		settled.add(c.byCommands)
 		later.keep(c.byCommands)
 		restored, inEffect := c.byTools.where(func(_ int, w write) bool { return later.isRestored(w) })
@@ -148,6 +149,19 @@ func (w *Watcher) undosFor(ctx context.Context, read journals, l loss) (undos, r
 		return nil, later
 	}
 	return steps, later
+}
+
+// noteCommands adds the writes of commands in a change to those of the later changes.
+func (l loss) noteCommands(c attributed, began time.Time) {
+	for _, w := range c.byCommands.writes() {
+		_, hasLater := l.commanded[w.PolicyName]
+		switch isMode := w.Kind == ""; {
+		case !c.time.Before(began):
+			l.overruled[w.PolicyName] = w.before
+		case isMode && !hasLater:
+			l.commanded[w.PolicyName] = w.mode
+		}
+	}
 }
 
 // attributed is a change of objects. The undo of its number reverts only the edits of other tools.

@@ -52,8 +52,10 @@ func (list undos) namespaces() (names []string) {
 }
 
 // applyTo returns the state after the undos, or nil if its policies are invalid.
-func (list undos) applyTo(s *state.State) *state.State {
-	values := list.values()
+func (list undos) applyTo(s *state.State) *state.State { return withValues(s, list.values()) }
+
+// withValues returns a state with other policies and modes, or nil if its policies are invalid.
+func withValues(s *state.State, values map[api.PolicyName]string) *state.State {
 	set := setWith(s.Policies.Set, values)
 	if set == nil {
 		return nil

@@ -103,6 +103,11 @@ func TestScopeAndOrderOfUndos(t *testing.T) {
 				r.pass(10 * time.Minute)
 				r.command("shop/ssh", "")
 			}, "it: bulkhead undo 3 && bulkhead undo 2;"},
+		{"a command opens one of the services later", specs{"shop/closed": closeIn}, func(r *rig) {
+			r.deleteInTurn("shop/closed")
+			r.pass(10 * time.Minute)
+			r.command("shop/web", webIngress+", ingress: [{}]")
+		}, "it: bulkhead undo 2;"},
 		{"two policies each isolate a pod", specs{"shop/a": isolating("app: db", 80), "shop/b": isolating("app: db", 81)},
 			inTurn("shop/a shop/b"), "bulkhead protect shop/db;"},
 		{"their mode returns after them", specs{"shop/a": isolating("app: db", 80), "shop/b": isolating("app: db", 81)},

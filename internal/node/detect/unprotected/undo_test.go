@@ -585,15 +585,26 @@ func TestUndoOfAWideRuleSparesEarlierEdits(t *testing.T) {
 	r.expect("restore it: bulkhead undo 3;")
 }
 
-// The policy that closes the node isolates nothing, but the record must name it, or its deletion would not be recognized.
-func TestCommandOpensTheNode(t *testing.T) {
-	r := newRig(t, inKubernetes)
-	r.run("shop/web")
-	r.object("shop/web", webIngress)
-	r.object("shop/web-node", "podSelector: {matchLabels: {app: web}}, isolate: false, allowNode: false")
-	r.label("shop", enforce)
-	r.expect()
+// These policies isolate nothing, but the record must name them, or a command that deletes one would not be recognized.
+func TestCommandDeletesAPolicyWithoutIsolation(t *testing.T) {
+	specs := map[string]string{
+		"shop/closed":  webIngress,
+		"shop/node":    "podSelector: {}, isolate: false, allowNode: false",
+		"shop/deny":    "podSelector: {}, isolate: false, ingress: [{action: Deny, ports: [{port: 22}]}]",
+		"shop/lookups": "podSelector: {}, isolate: false, lookups: {names: [pay.example]}",
+	}
+	for _, deleted := range []string{"shop/node", "shop/deny", "shop/lookups"} {
+		for kept := range specs {
+			t.Run(deleted+" beside "+kept, func(t *testing.T) {
+				r := newRig(t, inKubernetes)
+				r.run("shop/web")
+				r.objects(map[string]string{deleted: specs[deleted], kept: specs[kept]})
+				r.label("shop", enforce)
+				r.expect()
 
-	r.command("shop/web-node", "")
-	r.expect()
+				r.command(deleted, "")
+				r.expect()
+			})
+		}
+	}
 }

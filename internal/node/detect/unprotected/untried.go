@@ -235,7 +235,7 @@ func (w *Watcher) enforcesUntried(l loss, restricted []finding, result rewind) b
 				earlier[i].set = withoutFirstWrites(earlier[i-1], e.set)
 			}
 			if e.isDuringLoss {
-				earlier[i].lost = (isolation | lookups) &^ partsBy(e.set, f.workloads[0])
+				earlier[i].lost = (isolation | lookups) &^ (partsBy(e.set, f.workloads[0]) | openedBy(e.set, f.workloads[0]))
 			}
 		}
 		return restored.narrows(earlier, f)
