@@ -19,7 +19,7 @@ const (
 	// maxSettleTime limits the wait for further causes. An alert is due within a minute, which also includes the wait for
 	// the rest of a commit, the interval between checks, and reading journals.
 	maxSettleTime = 30 * time.Second
-	// lateEntry is how long journals are read for a difference, because the plugin may first wait for a slow node.
+	// lateEntry is how long journals are read after a change, because the plugin may first wait for a slow node.
 	lateEntry = 2 * time.Minute
 )
 
@@ -240,7 +240,7 @@ func (w *Watcher) declared(ctx context.Context, read journals, f finding, set *p
 		return 0, nil
 	}
 
-	isRecent := r.Alert.Kind != kindLost || now.Before(w.lapseOf(f.subject).since.Add(lateEntry))
+	isRecent := r.Alert.Kind != kindLost || now.Before(w.lapseOf(f.subject).lastChange().Add(lateEntry))
 	if w.env.Config.Kubernetes == nil || !isRecent {
 		return 0, nil
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/directory"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
+	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -44,6 +45,15 @@ func (l *lapse) pause(now time.Time) {
 	if len(l.causes) == 0 || now.Sub(l.causes[0].at) > keepEnforced {
 		l.enforced = nil
 	}
+}
+
+// lastChange returns the last time at which a command may have concerned its subject.
+func (l *lapse) lastChange() time.Time {
+	last := ordered.Later(l.since, l.comparedAt)
+	if len(l.causes) > 0 {
+		last = ordered.Later(last, l.causes[len(l.causes)-1].at)
+	}
+	return last
 }
 
 // causesOf returns when some parts were lost, and the causes. It omits those whose loss was declared or has ended.

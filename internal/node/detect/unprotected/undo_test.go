@@ -608,3 +608,34 @@ func TestCommandDeletesAPolicyWithoutIsolation(t *testing.T) {
 		}
 	}
 }
+
+// A command declares what it takes, however long the alert about another loss of the service has been open.
+func TestCommandLongAfterALoss(t *testing.T) {
+	setUp := func(t *testing.T) *rig {
+		r := newRig(t, inKubernetes)
+		r.run("shop/web")
+		r.objects(map[string]string{"shop/in": closeIn, "shop/out": closeOut})
+		r.label("shop", enforce)
+		r.expect()
+		r.object("shop/in", "")
+		r.pass(10 * time.Minute)
+		return r
+	}
+	for name, command := range map[string]func(*rig){
+		"it takes another part":   func(r *rig) { r.command("shop/out", "") },
+		"it allows what was lost": func(r *rig) { r.command("shop/web", webIngress+", ingress: [{}]") },
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := setUp(t)
+			command(r)
+			r.pass(10 * time.Minute)
+			r.object("shop/in", closeIn)
+			r.expect()
+		})
+	}
+	t.Run("the loss of the other tool stays", func(t *testing.T) {
+		r := setUp(t)
+		r.command("shop/out", "")
+		r.expect("shop/web lost the isolation of ingress;", "restore it: bulkhead undo 2;")
+	})
+}
