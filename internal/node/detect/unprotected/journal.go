@@ -1,6 +1,7 @@
 package unprotected
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -59,16 +60,6 @@ func (w *Watcher) declaredByPlugin(ctx context.Context, read journals, f finding
 		byLabels |= partsBy(set, r.labeled(pod)) &^ partsBy(set, pod)
 	}
 
-	var entries []policyhistory.Entry
-	for _, namespace := range ordered.Union([]string{policyhistory.CentralJournal, x.Namespace}) {
-		for _, e := range w.journalOf(ctx, read, namespace) {
-			if !e.Time.Before(r.Since) && !e.Declined && e.IsValidIn(namespace) {
-				entries = append(entries, e)
-			}
-		}
-	}
-	slices.SortStableFunc(entries, func(a, b policyhistory.Entry) int { return b.Compare(&a) })
-
 	final := map[api.PolicyName]string{} // the value that the last command has given to each policy and mode
 	finalOf := func(object api.PolicyName, written string) string {
 		if _, isOverwritten := final[object]; !isOverwritten {
@@ -76,10 +67,15 @@ func (w *Watcher) declaredByPlugin(ctx context.Context, read journals, f finding
 		}
 		return final[object]
 	}
-	for _, e := range entries {
+	for _, e := range w.entriesFor(ctx, read, f.subject, r.Since) {
+		// A command after the alert may be an attempt at a repair, such as a trial. It declares only what it was seen to take
+		// from the policies, and its wide rules.
+		reported := w.records[f.subject].Alert
+		followsAlert := reported.Kind == kindLost && cmp.Or(e.Began, e.Time).After(reported.Began.Add(settleTime))
+
 		for _, m := range e.Modes {
 			m.Mode = finalOf(policyhistory.NameOfMode(m), m.Mode)
-			if w.lowers(m, r, x) {
+			if !followsAlert && w.lowers(m, r, x) {
 				taken |= r.Parts &^ r.Missing
 			}
 		}
@@ -98,23 +94,57 @@ func (w *Watcher) declaredByPlugin(ctx context.Context, read journals, f finding
 			// it must take the same with the recorded labels and with the current ones.
 			takenFrom := func(pod *identity.Workload) parts { return takenBy(edit, set, r, pod) & takenBy(overall, set, r, pod) }
 			for _, pod := range f.workloads {
-				taken |= takenFrom(pod) & takenFrom(r.labeled(pod)) &^ byLabels
+				byEdit := takenFrom(pod) & takenFrom(r.labeled(pod)) &^ byLabels
+				if followsAlert && byEdit != 0 {
+					byEdit &= openedBy(setOf(edit, edit.After), pod)
+				}
+				taken |= byEdit
 			}
-			isEdit := func(p api.PolicyEdit) bool {
-				return p.PolicyName == edit.PolicyName && policyhistory.SameVersion(p.Before, edit.Before)
-			}
-			for _, c := range w.lapseOf(f.subject).causes {
-				if slices.ContainsFunc(c.policies, isEdit) {
-					for _, pod := range c.from {
-						if r.selectsAlike(pod, x) {
-							taken |= c.taken & takenFrom(pod)
-						}
+			for _, c := range w.lapseOf(f.subject).causesWith(edit, followsAlert) {
+				for _, pod := range c.from {
+					if r.selectsAlike(pod, x) {
+						taken |= c.taken & takenFrom(pod)
 					}
 				}
 			}
 		}
 	}
 	return taken, deleted
+}
+
+// entriesFor returns the commands since some time that may concern a subject, newest first. While its alert is open, it omits
+// those that earlier checks have examined.
+func (w *Watcher) entriesFor(ctx context.Context, read journals, sub subject, since time.Time) (entries []policyhistory.Entry) {
+	if w.records[sub].Alert.Kind == kindLost {
+		since = ordered.Later(since, w.lapseOf(sub).lastChange().Add(-lateEntry))
+	}
+	for _, namespace := range ordered.Union([]string{policyhistory.CentralJournal, sub.Namespace}) {
+		for _, e := range w.journalOf(ctx, read, namespace) {
+			if !e.Time.Before(since) && !e.Declined && e.IsValidIn(namespace) {
+				entries = append(entries, e)
+			}
+		}
+	}
+	slices.SortStableFunc(entries, func(a, b policyhistory.Entry) int { return b.Compare(&a) })
+	return entries
+}
+
+// causesWith returns the causes that include the edit of a command. With onlyNew, they omit the parts that other edits of policies
+// had taken before.
+func (l *lapse) causesWith(edit api.PolicyText, onlyNew bool) (list []cause) {
+	isEdit := func(p api.PolicyEdit) bool {
+		return p.PolicyName == edit.PolicyName && policyhistory.SameVersion(p.Before, edit.Before)
+	}
+	var earlier parts
+	for _, c := range l.causes {
+		if slices.ContainsFunc(c.policies, isEdit) {
+			c.taken &^= earlier
+			list = append(list, c)
+		} else if onlyNew && len(c.policies) > 0 {
+			earlier |= c.taken
+		}
+	}
+	return list
 }
 
 // lowers reports whether the edit of a Namespace can have ended the enforcement of a workload.

@@ -672,6 +672,7 @@ func TestTerminatingPodsLoseNothing(t *testing.T) {
 
 func TestPluginDeclaresDeletion(t *testing.T) {
 	r := newCluster(t)
+	began := r.now
 	r.check(r.Desired.Update(t.Context(), desired.CauseFiles, func(p *desired.Plan) error {
 		for ref := range p.Wanted {
 			delete(p.Wanted, ref)
@@ -682,7 +683,7 @@ func TestPluginDeclaresDeletion(t *testing.T) {
 
 	// The plugin may write its entry late.
 	deletion := api.PolicyText{PolicyName: api.PolicyName{Kind: "GlobalPolicy", Name: "all"}, Before: closeAll}
-	r.journal = []policyhistory.Entry{{Time: r.now, Policies: []api.PolicyText{deletion}}}
+	r.journal = []policyhistory.Entry{{Began: began, Time: r.now, Policies: []api.PolicyText{deletion}}}
 	r.expect()
 }
 
