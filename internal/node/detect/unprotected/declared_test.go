@@ -9,6 +9,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/policyhistory"
+	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
 // These policies isolate nothing, but the record must name them, or a command that deletes one would not be recognized.
@@ -59,7 +60,15 @@ func TestCommandsDuringAnAlert(t *testing.T) {
 		{"it takes another part", dropIngress, func(r *rig) { r.command("shop/out", "") },
 			[]string{"shop/web lost the isolation of ingress;", "restore it: bulkhead undo 2;"}},
 		{"the other loss then ends", dropIngress, func(r *rig) { r.command("shop/out", ""); restoreIngress(r) }, nil},
-		{"it allows what was lost", dropIngress, func(r *rig) { r.command("shop/web", webIngress+", ingress: [{}]"); restoreIngress(r) }, nil},
+		{"no daemon watches it", dropIngress, func(r *rig) {
+			r.stop()
+			text := r.Desired.Snapshot().Policies.Set.Find(policy.Key{Kind: policy.KindPolicy, Namespace: "shop", Name: "out"}).Text
+			r.object("shop/out", "")
+			edit := api.PolicyText{PolicyName: r.changes[0].Policies[0].PolicyName, Before: text}
+			r.journal = []policyhistory.Entry{{Time: r.now, Policies: []api.PolicyText{edit}}}
+			r.start()
+			restoreIngress(r)
+		}, nil},
 
 		{"a trial follows the loss of the mode", func(r *rig) { r.label("shop", nil) }, func(r *rig) {
 			r.command("shop/in", closeIn+", priority: 5")
@@ -70,6 +79,16 @@ func TestCommandsDuringAnAlert(t *testing.T) {
 			r.command("shop/in", isolating("app: web", 80))
 			r.command("shop/in", "")
 			r.modeCommand("enforce", "alert", "")
+		}, []string{"lost the isolation of ingress"}},
+		{"the trial of a narrower rule is undone", func(r *rig) { r.object("shop/in", closeIn+", ingress: [{}]") }, func(r *rig) {
+			r.modeCommand("enforce", "", "alert")
+			r.command("shop/in", isolating("app: web", 80))
+			r.command("shop/in", closeIn+", ingress: [{}]")
+			r.modeCommand("enforce", "alert", "")
+		}, []string{"lost the isolation of ingress"}},
+		{"it adds a wide rule, and removes it", dropIngress, func(r *rig) {
+			r.command("shop/web", webIngress+", ingress: [{}]")
+			r.command("shop/web", "")
 		}, []string{"lost the isolation of ingress"}},
 		{"it edits a list of lookups that allows every name", func(r *rig) { r.object("shop/out", fmt.Sprintf(lookups, "*", 443)) },
 			func(r *rig) { r.command("shop/out", fmt.Sprintf(lookups, "*", 444)) }, []string{"lookups"}},

@@ -53,7 +53,7 @@ func (w *Watcher) commandsIn(ctx context.Context, read journals, namespaces ...s
 // declaredByPlugin returns the parts that commands of the plugin have taken from a service since its record was made, and that
 // no later command has restored, and the policies that they have deleted. A journal that cannot be read declares nothing.
 func (w *Watcher) declaredByPlugin(ctx context.Context, read journals, f finding, set *policy.Set) (taken parts, deleted []string) {
-	x := f.workloads[0]
+	x, l := f.workloads[0], w.lapseOf(f.subject)
 	r, _ := w.records[f.subject].asOf(x)
 	var byLabels parts // that the recorded labels would restore
 	for _, pod := range f.workloads {
@@ -68,8 +68,8 @@ func (w *Watcher) declaredByPlugin(ctx context.Context, read journals, f finding
 		return final[object]
 	}
 	for _, e := range w.entriesFor(ctx, read, f.subject, r.Since) {
-		// A command after the alert may be an attempt at a repair, such as a trial. It declares only what it was seen to take
-		// from the policies, and its wide rules.
+		// A command after the alert may be an attempt at a repair, such as a trial. It declares only the protection that
+		// still worked when it edited a policy.
 		reported := w.records[f.subject].Alert
 		followsAlert := reported.Kind == kindLost && cmp.Or(e.Began, e.Time).After(reported.Began.Add(settleTime))
 
@@ -94,13 +94,15 @@ func (w *Watcher) declaredByPlugin(ctx context.Context, read journals, f finding
 			// it must take the same with the recorded labels and with the current ones.
 			takenFrom := func(pod *identity.Workload) parts { return takenBy(edit, set, r, pod) & takenBy(overall, set, r, pod) }
 			for _, pod := range f.workloads {
-				byEdit := takenFrom(pod) & takenFrom(r.labeled(pod)) &^ byLabels
-				if followsAlert && byEdit != 0 {
-					byEdit &= openedBy(setOf(edit, edit.After), pod)
+				declarable := ^byLabels
+				if followsAlert { // only if no daemon has watched it
+					declarable &= r.Parts &^ r.Missing &^ l.taken() &^ partsBy(set, pod)
 				}
-				taken |= byEdit
+				if declarable != 0 {
+					taken |= takenFrom(pod) & takenFrom(r.labeled(pod)) & declarable
+				}
 			}
-			for _, c := range w.lapseOf(f.subject).causesWith(edit, followsAlert) {
+			for _, c := range l.causesWith(edit, followsAlert) {
 				for _, pod := range c.from {
 					if r.selectsAlike(pod, x) {
 						taken |= c.taken & takenFrom(pod)
@@ -129,20 +131,16 @@ func (w *Watcher) entriesFor(ctx context.Context, read journals, sub subject, si
 	return entries
 }
 
-// causesWith returns the causes that include the edit of a command. With onlyNew, they omit the parts that other edits of policies
-// had taken before.
-func (l *lapse) causesWith(edit api.PolicyText, onlyNew bool) (list []cause) {
+// causesWith returns the causes that include the edit of a command. After an alert, an earlier one is the edit of another tool
+// that the command has repeated, so it returns only the last, with the parts that were active until then.
+func (l *lapse) causesWith(edit api.PolicyText, followsAlert bool) []cause {
 	isEdit := func(p api.PolicyEdit) bool {
 		return p.PolicyName == edit.PolicyName && policyhistory.SameVersion(p.Before, edit.Before)
 	}
-	var earlier parts
-	for _, c := range l.causes {
-		if slices.ContainsFunc(c.policies, isEdit) {
-			c.taken &^= earlier
-			list = append(list, c)
-		} else if onlyNew && len(c.policies) > 0 {
-			earlier |= c.taken
-		}
+	list := slices.DeleteFunc(slices.Clone(l.causes), func(c cause) bool { return !slices.ContainsFunc(c.policies, isEdit) })
+	if followsAlert && len(list) > 0 {
+		list = list[len(list)-1:]
+		list[0].taken &= list[0].active
 	}
 	return list
 }

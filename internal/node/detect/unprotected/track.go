@@ -47,6 +47,14 @@ func (l *lapse) pause(now time.Time) {
 	}
 }
 
+// taken returns the parts that have a cause.
+func (l *lapse) taken() (p parts) {
+	for _, c := range l.causes {
+		p |= c.taken
+	}
+	return p
+}
+
 // lastChange returns the last time at which a command may have concerned its subject.
 func (l *lapse) lastChange() time.Time {
 	last := ordered.Later(l.since, l.comparedAt)
@@ -169,7 +177,7 @@ func (w *Watcher) followFor(c change, sub subject, running members) {
 	}
 
 	lowered := r
-	var taken parts // from the pods that are present
+	var taken, active parts // of the pods that are present
 	var isLowered, endsActive bool
 	for _, pods := range r.divide(workloads) {
 		before, after := r.protectionIn(c.before, sub, pods...), r.protectionIn(c.after, sub, pods...)
@@ -186,7 +194,7 @@ func (w *Watcher) followFor(c change, sub subject, running members) {
 		if lost &= r.Parts; c.declared && lost != 0 {
 			lowered, isLowered = lowered.without(pods[0], lost), true
 		} else if slices.Contains(present, pods[0]) {
-			taken |= lost
+			taken, active = taken|lost, active|before.active()
 		}
 	}
 
@@ -194,7 +202,7 @@ func (w *Watcher) followFor(c change, sub subject, running members) {
 		w.accept(sub, lowered)
 	} else if taken != 0 {
 		l := w.lapseOf(sub)
-		c.taken, c.from, w.lastCause = taken, present, c.at
+		c.taken, c.active, c.from, w.lastCause = taken, active, present, c.at
 		l.add(c.cause)
 		if l.since.IsZero() && len(running[sub]) > 0 {
 			l.since = c.at

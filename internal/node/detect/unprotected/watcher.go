@@ -116,6 +116,7 @@ type cause struct {
 	at     time.Time
 	who    string
 	taken  parts                // from the subject of a lapse
+	active parts                // of that subject, until then
 	from   []*identity.Workload // of that subject, with the labels that they had then
 	edits                       // empty outside the Kubernetes API
 }
