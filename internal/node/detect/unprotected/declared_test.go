@@ -86,6 +86,19 @@ func TestCommandsDuringAnAlert(t *testing.T) {
 			r.command("shop/in", closeIn+", ingress: [{}]")
 			r.modeCommand("enforce", "alert", "")
 		}, []string{"lost the isolation of ingress"}},
+		{"it repairs a part, and reverts that", func(r *rig) { r.objects(map[string]string{"shop/in": "", "shop/out": ""}) }, func(r *rig) {
+			r.command("shop/in", closeIn)
+			r.command("shop/in", "")
+			r.object("shop/out", fmt.Sprintf(lookups, "pay.example", 443))
+		}, []string{"lost the isolation of ingress"}},
+		{"it repeats the tool's edit without effect", dropIngress, func(r *rig) {
+			r.modeCommand("enforce", "", "alert")
+			r.command("shop/in", closeIn)
+			r.command("shop/web", webIngress)
+			r.command("shop/in", "")
+			r.command("shop/web", "")
+			r.modeCommand("enforce", "alert", "")
+		}, []string{"lost the isolation of ingress"}},
 		{"it adds a wide rule, and removes it", dropIngress, func(r *rig) {
 			r.command("shop/web", webIngress+", ingress: [{}]")
 			r.command("shop/web", "")

@@ -71,7 +71,8 @@ func (w *Watcher) declaredByPlugin(ctx context.Context, read journals, f finding
 		// A command after the alert may be an attempt at a repair, such as a trial. It declares only the protection that
 		// still worked when it edited a policy.
 		reported := w.records[f.subject].Alert
-		followsAlert := reported.Kind == kindLost && cmp.Or(e.Began, e.Time).After(reported.Began.Add(settleTime))
+		alerted := reported.Began.Add(settleTime) // at the earliest
+		followsAlert := reported.Kind == kindLost && cmp.Or(e.Began, e.Time).After(alerted)
 
 		for _, m := range e.Modes {
 			m.Mode = finalOf(policyhistory.NameOfMode(m), m.Mode)
@@ -102,7 +103,11 @@ func (w *Watcher) declaredByPlugin(ctx context.Context, read journals, f finding
 					taken |= takenFrom(pod) & takenFrom(r.labeled(pod)) & declarable
 				}
 			}
-			for _, c := range l.causesWith(edit, followsAlert) {
+			causes := l.causesWith(edit)
+			if followsAlert {
+				causes = ownCause(causes, &e, alerted)
+			}
+			for _, c := range causes {
 				for _, pod := range c.from {
 					if r.selectsAlike(pod, x) {
 						taken |= c.taken & takenFrom(pod)
@@ -131,18 +136,24 @@ func (w *Watcher) entriesFor(ctx context.Context, read journals, sub subject, si
 	return entries
 }
 
-// causesWith returns the causes that include the edit of a command. After an alert, an earlier one is the edit of another tool
-// that the command has repeated, so it returns only the last, with the parts that were active until then.
-func (l *lapse) causesWith(edit api.PolicyText, followsAlert bool) []cause {
+// causesWith returns the causes that include the edit of a command.
+func (l *lapse) causesWith(edit api.PolicyText) []cause {
 	isEdit := func(p api.PolicyEdit) bool {
 		return p.PolicyName == edit.PolicyName && policyhistory.SameVersion(p.Before, edit.Before)
 	}
-	list := slices.DeleteFunc(slices.Clone(l.causes), func(c cause) bool { return !slices.ContainsFunc(c.policies, isEdit) })
-	if followsAlert && len(list) > 0 {
-		list = list[len(list)-1:]
-		list[0].taken &= list[0].active
+	return slices.DeleteFunc(slices.Clone(l.causes), func(c cause) bool { return !slices.ContainsFunc(c.policies, isEdit) })
+}
+
+// ownCause returns the cause that a command after an alert has made, if any, with only the parts that were active until then. The
+// other causes with the same edit are those of another tool, which the command has repeated.
+func ownCause(causes []cause, e *policyhistory.Entry, alerted time.Time) []cause {
+	for _, c := range slices.Backward(causes) {
+		if e.IsNear(c.at) && c.at.After(alerted) {
+			c.taken &= c.active
+			return []cause{c}
+		}
 	}
-	return list
+	return nil
 }
 
 // lowers reports whether the edit of a Namespace can have ended the enforcement of a workload.

@@ -194,7 +194,7 @@ func (w *Watcher) followFor(c change, sub subject, running members) {
 		if lost &= r.Parts; c.declared && lost != 0 {
 			lowered, isLowered = lowered.without(pods[0], lost), true
 		} else if slices.Contains(present, pods[0]) {
-			taken, active = taken|lost, active|before.active()
+			taken, active = taken|lost, active|before.active()&^r.Missing
 		}
 	}
 

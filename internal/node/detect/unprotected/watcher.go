@@ -116,7 +116,7 @@ type cause struct {
 	at     time.Time
 	who    string
 	taken  parts                // from the subject of a lapse
-	active parts                // of that subject, until then
+	active parts                // of that subject until then, unless their loss had been reported
 	from   []*identity.Workload // of that subject, with the labels that they had then
 	edits                       // empty outside the Kubernetes API
 }
