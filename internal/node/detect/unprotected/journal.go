@@ -148,7 +148,7 @@ func (l *lapse) causesWith(edit api.PolicyText) []cause {
 // other causes with the same edit are those of another tool, which the command has repeated.
 func ownCause(causes []cause, e *policyhistory.Entry, alerted time.Time) []cause {
 	for _, c := range slices.Backward(causes) {
-		if e.IsNear(c.at) && c.at.After(alerted) {
+		if e.IsNear(c.at) && c.at.After(alerted) && c.at.Before(e.Time.Add(settleTime)) { // the entry follows its writes
 			c.taken &= c.active
 			return []cause{c}
 		}
