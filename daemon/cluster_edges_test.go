@@ -65,9 +65,10 @@ func TestClusterEdges(t *testing.T) {
 func TestClusterLastUse(t *testing.T) {
 	t.Parallel()
 	l := newClusterLab(t, 3)
-	a, _, _, cart, web := l.shop()
+	a, b, _, cart, web := l.shop()
 	ad := a.n.routed("ad-1")
 	a.add(ad)
+	b.knows("ad-1")
 	rule := "{apiVersion: networking.k8s.io/v1, kind: NetworkPolicy, metadata: {name: cart, namespace: shop}, spec: {" +
 		"podSelector: {matchLabels: {app: cart}}, ingress: [{ports: [{port: 8080}], " +
 		"from: [{podSelector: {matchLabels: {app: web}}}, {podSelector: {matchLabels: {app: ad}}}]}]}}"
