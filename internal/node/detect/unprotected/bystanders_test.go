@@ -148,7 +148,7 @@ func TestUndoOfAModeAndAStoppedService(t *testing.T) {
 		want   string
 	}{
 		{"another tool narrows its policy", func(r *rig) { r.object("shop/web", narrowed) }, "bulkhead mode shop/db enforce;"},
-		{"a command narrows its policy", func(r *rig) { r.command("shop/web", narrowed) }, "bulkhead undo 2;"},
+		{"a command narrows its policy", func(r *rig) { r.command("shop/web", narrowed) }, "bulkhead mode shop/db enforce;"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			r := newClosedShop(t)

@@ -27,9 +27,9 @@ type comparison struct {
 }
 
 type commandsKey struct {
-	set       *policy.Set
-	until     time.Time
-	namespace string
+	set           *policy.Set
+	until, lostAt time.Time
+	namespace     string
 }
 
 type confirmedKey struct {

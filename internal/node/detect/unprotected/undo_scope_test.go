@@ -101,8 +101,14 @@ func TestScopeAndOrderOfUndos(t *testing.T) {
 			specs{"shop/closed": closeIn, "ops/closed": closeIn, "shop/ssh": allowing("app: db", 22)}, func(r *rig) {
 				r.deleteInTurn("shop/closed ops/closed")
 				r.pass(10 * time.Minute)
-				r.command("shop/ssh", "")
+				r.command("shop/ssh", allowing("app: db", 22)+", priority: 5")
 			}, "it: bulkhead undo 3 && bulkhead undo 2;"},
+		{"a command deletes the policy of a service that the default deny would cut off", specs{"shop/closed": closeIn, "shop/web": webOwn},
+			func(r *rig) {
+				r.deleteInTurn("shop/closed")
+				r.pass(3 * time.Minute)
+				r.command("shop/web", "")
+			}, "bulkhead protect shop/db;"},
 		{"a command opens one of the services later", specs{"shop/closed": closeIn}, func(r *rig) {
 			r.deleteInTurn("shop/closed")
 			r.pass(10 * time.Minute)

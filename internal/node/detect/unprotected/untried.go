@@ -26,6 +26,7 @@ type enforcement struct {
 	set          *policy.Set
 	modes        *state.Modes // at that time; nil if this daemon has not seen the loss begin
 	until        time.Time
+	lostAt       time.Time                 // the time of the cause, which may be later
 	lost         parts                     // already at that time, so the set says nothing about them
 	isLatest     bool                      // it has the recent changes, which may be the first writes of the loss
 	isDuringLoss bool                      // of another service, so the set says nothing about what it does not restrict for a pod
@@ -66,6 +67,7 @@ func (w *Watcher) noteEnforced(sub subject, workloads []*identity.Workload, last
 	if len(l.enforced) == 0 {
 		e.lost, latest.lost, l.wasUntried = 0, 0, r.Untried
 	}
+	e.lostAt, latest.lostAt = now, now
 	l.addEnforced(e)
 	l.addEnforced(latest)
 }
@@ -77,12 +79,13 @@ func (l *lapse) addEnforced(e enforcement) {
 }
 
 // commandedVersions returns the versions that some commands have given to the policies that may apply in a namespace. The edit
-// of a version that another tool has written does not count, because it includes that tool's edit.
+// of a version that another tool has written does not count, because it includes that tool's edit. Nor does a
+// command after the loss, because what it has removed has never been blocked.
 func (e enforcement) commandedVersions(commands []*policyhistory.Entry, namespace string) map[api.PolicyName]string {
 	texts := map[api.PolicyName]string{}
 	for _, c := range slices.SortedStableFunc(slices.Values(commands), (*policyhistory.Entry).Compare) {
 		isEarlier := c.Time.Before(e.until) && !c.IsNear(e.until)
-		if c.Declined || isEarlier {
+		if c.Declined || isEarlier || cmp.Or(c.Began, c.Time).After(e.lostAt) {
 			continue
 		}
 		for _, edit := range c.Writes() {
@@ -144,7 +147,7 @@ func (w *Watcher) readCommands(ctx context.Context, read journals, sub subject, 
 		if e.set == current.set {
 			continue
 		}
-		key := commandsKey{e.set, e.until, sub.Namespace}
+		key := commandsKey{e.set, e.until, e.lostAt, sub.Namespace}
 		if current.commanded[key] == nil {
 			texts := e.commandedVersions(w.commandsIn(ctx, read, sub.Namespace), sub.Namespace)
 			if len(texts) > 0 {

@@ -105,7 +105,15 @@ func TestAdviceEnforcesNoUntriedRules(t *testing.T) {
 			r.label("shop", nil)
 			r.expect("bulkhead undo")
 			r.command("shop/allow", allowWeb)
-		}, "restore it: bulkhead undo 2;"},
+		}, tryFirst},
+		"a command restores a deleted rule, and is undone": {func(r *rig) {
+			r.label("shop", nil)
+			r.object("shop/allow", "")
+			r.expect("bulkhead undo")
+			r.command("shop/allow", allowWeb)
+			r.command("shop/allow", allowAPI)
+			r.command("shop/allow", allowWeb)
+		}, tryFirst},
 		"that command is recorded late": {func(r *rig) {
 			r.label("shop", alert)
 			r.command("shop/allow", allowWeb)
