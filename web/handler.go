@@ -7,6 +7,7 @@ import (
 	"embed"
 	"encoding/json"
 	"errors"
+	"io"
 	"io/fs"
 	"net"
 	"net/http"
@@ -70,6 +71,12 @@ func NewWithTransport(name string, transport http.RoundTripper) *Page {
 			r.Out.Header.Del("Cookie")
 			r.Out.Header.Del(api.HeaderUser)
 			r.Out.Header.Set("User-Agent", api.AgentUI) // for the audit log
+
+			// The server closes the body when the response begins. The transport may look for its end only afterwards, and
+			// an error would then abort the response.
+			if r.Out.ContentLength > 0 {
+				r.Out.Body = io.NopCloser(io.LimitReader(r.Out.Body, r.Out.ContentLength))
+			}
 		},
 		Transport: transport,
 		ErrorHandler: func(w http.ResponseWriter, _ *http.Request, err error) {

@@ -181,3 +181,44 @@ func TestDaemonAway(t *testing.T) {
 		t.Errorf("%d %s", r.StatusCode, body)
 	}
 }
+
+// lateTransport answers before it looks for the end of a request, as [http.Transport] can on a busy machine. Like that, it
+// aborts the response if it gets an error.
+type lateTransport struct{ answered <-chan struct{} }
+
+func (l lateTransport) RoundTrip(r *http.Request) (*http.Response, error) {
+	if _, err := io.CopyN(io.Discard, r.Body, r.ContentLength); err != nil {
+		return nil, err
+	}
+	body, w := io.Pipe()
+	go func() {
+		_, _ = io.WriteString(w, "answer")
+		<-l.answered
+		_, err := io.Copy(io.Discard, r.Body)
+		w.CloseWithError(err)
+	}()
+	return &http.Response{StatusCode: http.StatusOK, ContentLength: -1, Body: body}, nil
+}
+
+func TestEarlyResponseIsComplete(t *testing.T) {
+	answered := make(chan struct{})
+	p := NewWithTransport("the daemon", lateTransport{answered})
+	server := httptest.NewServer(p)
+	defer server.Close()
+
+	r, err := http.NewRequest("POST", server.URL+p.home+"v1/preview", strings.NewReader("{}"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	r.AddCookie(&http.Cookie{Name: cookie, Value: p.session})
+	r.Header.Set("Origin", server.URL)
+	response, err := server.Client().Do(r)
+	close(answered)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer response.Body.Close()
+	if got, err := io.ReadAll(response.Body); string(got) != "answer" || err != nil {
+		t.Errorf("got %q, %v; want the whole answer", got, err)
+	}
+}
