@@ -79,18 +79,12 @@ func TestTerminatingPod(t *testing.T) {
 // TestMemoryPerPod guards the figure that the sizing guide in docs/reference/performance.md rests on.
 func TestMemoryPerPod(t *testing.T) {
 	const pods, limit = 6000, 1200
-	heap := func() uint64 {
-		var m runtime.MemStats
-		runtime.GC()
-		runtime.ReadMemStats(&m)
-		return m.HeapAlloc
-	}
 	n := newNode(t)
 	n.Index.SetNamespaceLabels(map[string]identity.Labels{"shop": {"env": "prod"}})
-	before := heap()
+	before := nodetest.LiveBytes()
 	listPods(t, n, 1, pods, nil)
 	n.Index.View()
-	each := (heap() - before) / pods
+	each := (nodetest.LiveBytes() - before) / pods
 	if t.Logf("%d bytes per pod", each); each > limit {
 		t.Errorf("limit %d", limit)
 	}
