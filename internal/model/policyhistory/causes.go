@@ -32,9 +32,12 @@ type journaled interface {
 
 func (e *Entry) entry() *Entry { return e }
 
+// Start returns when the command began, or when it ended if the entry lacks that.
+func (e *Entry) Start() time.Time { return cmp.Or(e.Began, e.Time) }
+
 // distance returns how long before or after the command a node saw something.
 func (e *Entry) distance(at time.Time) time.Duration {
-	return max(cmp.Or(e.Began, e.Time).Sub(at), at.Sub(e.Time), 0)
+	return max(e.Start().Sub(at), at.Sub(e.Time), 0)
 }
 
 // IsNear reports whether the command may have run at a time of a node's clock.
@@ -131,7 +134,7 @@ func repetitions[C journaled](changes []api.ObjectChange, commands []C) func(obj
 		}
 		seen := slices.DeleteFunc(slices.Clone(edits[object]), func(t time.Time) bool { return at.Sub(t) >= maxSkew })
 		made := slices.DeleteFunc(slices.Clone(writes[object]), func(w write) bool { return !w.IsNear(at) })
-		return !at.Before(cmp.Or(last.Began, last.Time)) || len(seen) > len(made)
+		return !at.Before(last.Start()) || len(seen) > len(made)
 	}
 }
 

@@ -121,9 +121,6 @@ func (w *Watcher) enforcedBefore(l loss, namespace string) []enforcement {
 			if i > 0 && !isListed[e.set] {
 				isListed[e.set] = true
 				e.set, e.lost, e.isLatest, e.isDuringLoss = cmp.Or(setWith(e.set, l.restored), e.set), 0, false, true
-				if f.Namespace != earliest.Namespace && len(all) > 0 { // e has only those of its own namespace
-					e.commanded = all[0].commanded
-				}
 				list = append(list, e)
 			}
 		}

@@ -1,7 +1,6 @@
 package unprotected
 
 import (
-	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -72,7 +71,7 @@ func (w *Watcher) declaredByPlugin(ctx context.Context, read journals, f finding
 		// still worked when it edited a policy.
 		reported := w.records[f.subject].Alert
 		alerted := reported.Began.Add(settleTime) // at the earliest
-		followsAlert := reported.Kind == kindLost && cmp.Or(e.Began, e.Time).After(alerted)
+		followsAlert := reported.Kind == kindLost && e.Start().After(alerted)
 
 		for _, m := range e.Modes {
 			m.Mode = finalOf(policyhistory.NameOfMode(m), m.Mode)

@@ -169,6 +169,7 @@ type attributed struct {
 	number              uint64
 	time                time.Time
 	byCommands, byTools edits
+	commands            []*policyhistory.Entry // of each edit in byCommands
 }
 
 // changesIn returns the changes that can be undone, newest first. It divides their edits in some namespaces as the plugin does
@@ -178,7 +179,8 @@ func (w *Watcher) changesIn(ctx context.Context, read journals, namespaces ...st
 	causes := policyhistory.CausesOf(slices.Concat(h.Changes, h.Earlier), commands)
 	for i, c := range h.Changes {
 		byCommands, byTools := edits{c.Policies, c.Modes}.where(func(j int, _ write) bool { return causes[i][j] != nil })
-		out = append(out, attributed{c.Number, c.Time, byCommands, byTools})
+		authors := slices.DeleteFunc(causes[i], func(e *policyhistory.Entry) bool { return e == nil })
+		out = append(out, attributed{c.Number, c.Time, byCommands, byTools, authors})
 	}
 	return out
 }

@@ -81,6 +81,9 @@ type team struct {
 	blocked map[call]time.Duration // has the calls that passed at first
 	runs    map[string]bool        // has the services that have had a pod
 	steps   []string
+
+	hasCommands bool // a user edits the policies of services too
+	hasDeclared bool // that user has deleted one
 }
 
 var teamApps = []string{"db", "web", "job"}
@@ -168,6 +171,8 @@ func (m *team) step(mayEdit bool) {
 	names := slices.Sorted(maps.Keys(m.current))
 	name := names[m.random.IntN(len(names))]
 	switch s, draw := m.current[name], m.random.IntN(12); {
+	case m.hasCommands && s.app != "" && m.random.IntN(2) == 0:
+		m.narrowByCommand(name)
 	case draw < 2:
 		m.toggle(teamApps[1+draw])
 	case draw == 2 && s.port != 0 && mayEdit:
@@ -184,6 +189,19 @@ func (m *team) step(mayEdit bool) {
 	default:
 		m.set(name, setting{})
 	}
+}
+
+// narrowByCommand deletes the policy of a service, or changes its port. The user confirms only what that blocks at once.
+func (m *team) narrowByCommand(name string) {
+	s := m.current[name]
+	if s.port += 10; m.random.IntN(2) == 0 {
+		s, m.hasDeclared = setting{}, true
+	}
+	m.now = m.now.Add(time.Second) // so that it is a change of its own
+	m.set(name, s)
+	m.forgetBlocked()
+	m.steps = append(m.steps, fmt.Sprint("that was a command, with a skew of ", m.userSkew))
+	m.recordCommand()
 }
 
 // wait lets time pass, and tries the advice of each open alert after each check.
@@ -224,7 +242,7 @@ func (m *team) try(a alert.Alert) {
 	}
 
 	forbidden := call{"db", 22}
-	if strings.Contains(a.Reason, "shop/db") && m.current.passes(forbidden) && !m.first.passes(forbidden) && after.passes(forbidden) {
+	if !m.hasDeclared && strings.Contains(a.Reason, "shop/db") && m.current.passes(forbidden) && !m.first.passes(forbidden) && after.passes(forbidden) {
 		m.t.Fatalf("%v passes after %v; the steps were:\n%s", forbidden, list, strings.Join(m.steps, "\n"))
 	}
 }
@@ -243,6 +261,18 @@ func TestRandomLossesGetHarmlessUndos(t *testing.T) {
 	seed := testseed.Get(t)
 	for run := range uint64(150) {
 		t.Run(fmt.Sprint(run), func(t *testing.T) { newTeam(t, rand.New(rand.NewPCG(seed, run)), 2).play(true) })
+	}
+}
+
+// The same holds if commands narrow policies in between, whatever the time on their clock.
+func TestRandomLossesWithCommands(t *testing.T) {
+	seed := testseed.Get(t)
+	for run := range uint64(100) {
+		t.Run(fmt.Sprint(run), func(t *testing.T) {
+			m := newTeam(t, rand.New(rand.NewPCG(seed, run)), 2)
+			m.hasCommands, m.userSkew = true, time.Duration(m.random.IntN(3)-1)*40*time.Second
+			m.play(true)
+		})
 	}
 }
 

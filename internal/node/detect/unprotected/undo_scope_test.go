@@ -101,8 +101,13 @@ func TestScopeAndOrderOfUndos(t *testing.T) {
 			specs{"shop/closed": closeIn, "ops/closed": closeIn, "shop/ssh": allowing("app: db", 22)}, func(r *rig) {
 				r.deleteInTurn("shop/closed ops/closed")
 				r.pass(10 * time.Minute)
-				r.command("shop/ssh", allowing("app: db", 22)+", priority: 5")
-			}, "it: bulkhead undo 3 && bulkhead undo 2;"},
+				r.command("shop/ssh", "")
+			}, "bulkhead protect "},
+		{"a command precedes a loss in two namespaces",
+			specs{"shop/closed": closeIn, "ops/closed": closeIn, "shop/ssh": allowing("app: db", 22)}, func(r *rig) {
+				r.command("shop/ssh", "")
+				r.deleteInTurn("shop/closed ops/closed")
+			}, "it: bulkhead undo 4 && bulkhead undo 3;"},
 		{"a command deletes the policy of a service that the default deny would cut off", specs{"shop/closed": closeIn, "shop/web": webOwn},
 			func(r *rig) {
 				r.deleteInTurn("shop/closed")

@@ -26,7 +26,7 @@ func (r *rig) recordCommand() {
 	if !seen.Removed {
 		written.After = r.Desired.Snapshot().Policies.Set.Find(policy.Key(seen.PolicyName)).Text
 	}
-	r.journal = slices.Insert(r.journal, 0, policyhistory.Entry{Time: r.now, Policies: []api.PolicyText{written}})
+	r.journal = slices.Insert(r.journal, 0, policyhistory.Entry{Time: r.now.Add(r.userSkew), Policies: []api.PolicyText{written}})
 	r.pass(5 * time.Second)
 }
 

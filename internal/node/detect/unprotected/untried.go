@@ -30,7 +30,7 @@ type enforcement struct {
 	lost         parts                     // already at that time, so the set says nothing about them
 	isLatest     bool                      // it has the recent changes, which may be the first writes of the loss
 	isDuringLoss bool                      // of another service, so the set says nothing about what it does not restrict for a pod
-	commanded    map[api.PolicyName]string // the versions that commands have given to its policies since
+	commanded    map[api.PolicyName]string // the versions that commands have given to its policies by lostAt
 }
 
 // noteEnforced adds the policies before a loss, or a further part of it, to its lapse. last has those before the current change.
@@ -78,18 +78,32 @@ func (l *lapse) addEnforced(e enforcement) {
 	}
 }
 
+// mayInclude is false for a command that is too far from the loss to be among those of commandsAmong.
+func (e enforcement) mayInclude(c *policyhistory.Entry) bool {
+	return c.IsNear(e.until) || c.IsNear(e.lostAt)
+}
+
+// commandsAmong returns the commands that have edited the policies of an enforcement before the loss, oldest first. What a later
+// command has removed has never been blocked. It goes by the times of the changes, because those of commands are from another clock.
+func (e enforcement) commandsAmong(changes []attributed) (commands []*policyhistory.Entry) {
+	for _, c := range changes {
+		if !c.time.After(e.lostAt) {
+			commands = slices.Concat(c.commands, commands)
+		}
+		if !c.time.After(e.until) {
+			break
+		}
+	}
+	return slices.Compact(commands)
+}
+
 // commandedVersions returns the versions that some commands have given to the policies that may apply in a namespace. The edit
-// of a version that another tool has written does not count, because it includes that tool's edit. Nor does a
-// command after the loss, because what it has removed has never been blocked.
+// of a version that another tool has written does not count, because it includes that tool's edit.
 func (e enforcement) commandedVersions(commands []*policyhistory.Entry, namespace string) map[api.PolicyName]string {
 	texts := map[api.PolicyName]string{}
-	for _, c := range slices.SortedStableFunc(slices.Values(commands), (*policyhistory.Entry).Compare) {
-		isEarlier := c.Time.Before(e.until) && !c.IsNear(e.until)
-		if c.Declined || isEarlier || cmp.Or(c.Began, c.Time).After(e.lostAt) {
-			continue
-		}
+	for _, c := range commands {
 		for _, edit := range c.Writes() {
-			if edit.Namespace != namespace && edit.Namespace != "" {
+			if c.Declined || edit.Namespace != namespace && edit.Namespace != "" {
 				continue
 			}
 			text, isEdited := texts[edit.PolicyName]
@@ -102,23 +116,6 @@ func (e enforcement) commandedVersions(commands []*policyhistory.Entry, namespac
 		}
 	}
 	return texts
-}
-
-// dropRepeated removes the versions that commands have written before the policies of the enforcement. That is so if another tool
-// has since edited the enforced version, which may have repeated the command. The changes are sorted newest first.
-func (e enforcement) dropRepeated(texts map[api.PolicyName]string, changes []attributed) {
-	hasLaterCommand := map[api.PolicyName]bool{}
-	for _, c := range changes {
-		for _, edit := range c.byCommands.policies {
-			hasLaterCommand[edit.PolicyName] = true
-		}
-		for _, edit := range c.byTools.policies {
-			_, isCommanded := texts[edit.PolicyName]
-			if isCommanded && !hasLaterCommand[edit.PolicyName] && policyhistory.SameVersion(edit.Before, textIn(e.set, edit.PolicyName)) {
-				delete(texts, edit.PolicyName)
-			}
-		}
-	}
 }
 
 // rememberChange adds a change to the recent ones. Beyond the limit, the last one stands for the later ones.
@@ -136,7 +133,7 @@ func (w *Watcher) forgetChanges(now time.Time) {
 	w.recent = slices.DeleteFunc(w.recent, func(c change) bool { return now.Sub(c.at) >= sameCause })
 }
 
-// readCommands updates what commands have written since a loss began. The plugin records a command after its writes, so it
+// readCommands updates what commands have written just before a loss. The plugin records a command after its writes, so it
 // keeps reading for a while after each change.
 func (w *Watcher) readCommands(ctx context.Context, read journals, sub subject, current *comparison) {
 	l := w.lapseOf(sub)
@@ -149,11 +146,11 @@ func (w *Watcher) readCommands(ctx context.Context, read journals, sub subject, 
 		}
 		key := commandsKey{e.set, e.until, e.lostAt, sub.Namespace}
 		if current.commanded[key] == nil {
-			texts := e.commandedVersions(w.commandsIn(ctx, read, sub.Namespace), sub.Namespace)
-			if len(texts) > 0 {
-				e.dropRepeated(texts, w.changesIn(ctx, read, sub.Namespace))
+			var commands []*policyhistory.Entry
+			if slices.ContainsFunc(w.commandsIn(ctx, read, sub.Namespace), e.mayInclude) {
+				commands = e.commandsAmong(w.changesIn(ctx, read, sub.Namespace))
 			}
-			current.commanded[key] = texts
+			current.commanded[key] = e.commandedVersions(commands, sub.Namespace)
 		}
 		if !maps.Equal(e.commanded, current.commanded[key]) {
 			l.enforced[i].commanded, l.compared = current.commanded[key], nil

@@ -114,11 +114,22 @@ func TestAdviceEnforcesNoUntriedRules(t *testing.T) {
 			r.command("shop/allow", allowAPI)
 			r.command("shop/allow", allowWeb)
 		}, tryFirst},
-		"that command is recorded late": {func(r *rig) {
+		"a command follows the loss, by a clock that is behind": {func(r *rig) {
+			r.userSkew = -40 * time.Second
+			r.label("shop", nil)
+			r.pass(20 * time.Second)
+			r.command("shop/allow", allowWeb)
+		}, tryFirst},
+		"a command precedes the loss, by a clock that is ahead": {func(r *rig) {
+			r.userSkew = 40 * time.Second
+			r.command("shop/allow", allowWeb)
 			r.label("shop", alert)
+		}, setMode},
+		"a command before the loss is recorded late": {func(r *rig) {
 			r.command("shop/allow", allowWeb)
 			journal := r.journal
 			r.journal = nil
+			r.label("shop", alert)
 			r.object("other/p", closeOut)
 			r.expect(tryFirst)
 			r.journal = journal

@@ -39,19 +39,20 @@ import (
 type rig struct {
 	t *testing.T
 	*node.Node
-	cfg     config.Config
-	watcher *unprotected.Watcher
-	health  *health.Status
-	now     time.Time
-	drift   time.Duration // passes each time that the Watcher reads the clock
-	alerts  []alert.Alert
-	journal []policyhistory.Entry
-	changes []api.ObjectChange // newest first
-	earlier []api.ObjectChange // before since
-	since   uint64             // of the object history
-	deleted string             // the namespace whose pods are terminating
-	others  []string           // the other members of the cluster
-	ledger  *ledger.Ledger     // nil without a cluster
+	cfg      config.Config
+	watcher  *unprotected.Watcher
+	health   *health.Status
+	now      time.Time
+	userSkew time.Duration // by which the clock of commands is ahead
+	drift    time.Duration // passes each time that the Watcher reads the clock
+	alerts   []alert.Alert
+	journal  []policyhistory.Entry
+	changes  []api.ObjectChange // newest first
+	earlier  []api.ObjectChange // before since
+	since    uint64             // of the object history
+	deleted  string             // the namespace whose pods are terminating
+	others   []string           // the other members of the cluster
+	ledger   *ledger.Ledger     // nil without a cluster
 
 	controllers []state.Controller
 	readError   error  // of the controllers
