@@ -123,11 +123,15 @@ func (w *Watcher) differences(ctx context.Context, s *state.State, running membe
 		}
 	}
 
+	pause := func(sub subject) {
+		if l := w.lapses[sub]; l != nil && len(running[sub]) == 0 {
+			l.pause(w.checked)
+		}
+	}
 	for sub, r := range w.records {
+		w.noteStart(s, sub)
 		if !w.isExamined(ctx, s, sub, running) {
-			if l := w.lapses[sub]; l != nil {
-				l.pause(w.checked)
-			}
+			pause(sub)
 			continue
 		}
 
@@ -142,6 +146,7 @@ func (w *Watcher) differences(ctx context.Context, s *state.State, running membe
 			f.kind = kindNew
 			w.beginWait(sub)
 		default:
+			pause(sub)
 			continue
 		}
 		list = append(list, f)
@@ -149,10 +154,26 @@ func (w *Watcher) differences(ctx context.Context, s *state.State, running membe
 	return list
 }
 
-// isExamined reports whether a subject can have a finding. An alert about a loss stays open while its subject is stopped, because
-// the next workload would lack the same, and ends with the subject's deletion.
+// noteStart notes that a stopped service has got a new workload since its loss. A short job does not outlast the wait, and its
+// pod may have ended before any check.
+func (w *Watcher) noteStart(s *state.State, sub subject) {
+	l := w.lapses[sub]
+	if l == nil || len(l.causes) == 0 || !l.since.IsZero() || sub.quarantine != "" {
+		return
+	}
+	l.hasStarted = slices.ContainsFunc(s.View.In(sub.Namespace), func(x *identity.Workload) bool {
+		return x.Service == sub.Service && x.Since.After(l.causes[len(l.causes)-1].at) && w.watches(s, x)
+	})
+}
+
+// isExamined reports whether a subject can have a finding. One that has started with a loss has it while it is stopped too, because
+// the next workload would lack the same. So does one with an alert. Both end with the subject's deletion.
 func (w *Watcher) isExamined(ctx context.Context, s *state.State, sub subject, running members) bool {
-	return len(running[sub]) > 0 || w.records[sub].Alert.Kind == kindLost && !w.isDeleted(ctx, s, sub)
+	if len(running[sub]) > 0 {
+		return true
+	}
+	hasStarted := w.lapses[sub] != nil && w.lapses[sub].hasStarted
+	return (hasStarted || w.records[sub].Alert.Kind == kindLost) && !w.isDeleted(ctx, s, sub)
 }
 
 // examineLoss removes the parts that commands have declared from a finding and from its record, and adds the causes of the rest.

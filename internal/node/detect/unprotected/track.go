@@ -23,6 +23,8 @@ type lapse struct {
 	hasRun bool      // it has been seen to run with it at any time
 	causes []cause   // oldest first
 
+	hasStarted bool // its subject was stopped, and has had a new workload since the last cause
+
 	enforced   []enforcement // before each cause that took active parts; oldest first
 	wasUntried bool          // the field of the record before the first of them
 	narrowed   bool          // an edit that no earlier daemon has seen may have taken a permission
@@ -41,7 +43,7 @@ func (l *lapse) add(c cause) {
 
 // pause notes that its subject does not run.
 func (l *lapse) pause(now time.Time) {
-	l.since, l.compared = time.Time{}, nil
+	l.since, l.compared, l.hasStarted = time.Time{}, nil, false
 	if len(l.causes) == 0 || now.Sub(l.causes[0].at) > keepEnforced {
 		l.enforced = nil
 	}
@@ -110,9 +112,14 @@ func (w *Watcher) running(s *state.State, namespaces []string) members {
 
 // counts reports whether a workload is watched, and runs.
 func (w *Watcher) counts(s *state.State, x *identity.Workload) bool {
+	return state.Runs(x) && w.watches(s, x)
+}
+
+// watches reports whether this node judges a workload.
+func (w *Watcher) watches(s *state.State, x *identity.Workload) bool {
 	_, isInKubernetes := s.View.Nodes[x.Node]
 	isWatched := s.View.IsHere(x) || w.owner == "" && isInKubernetes
-	if !isWatched || !state.Runs(x) || s.Unidentified[x.ID] != nil {
+	if !isWatched || s.Unidentified[x.ID] != nil {
 		return false
 	}
 	return w.env.Config.Kubernetes == nil || !w.hooks.Terminating(x) // the pods of a deleted service outlast its policies

@@ -408,7 +408,7 @@ func TestShortJobDoesNotHideALongerOne(t *testing.T) {
 		r.end("shop/db")
 		r.pass(time.Minute)
 	}
-	r.expect("shop/db lost")
+	r.expect("shop/db, shop/web lost")
 }
 
 func TestFurtherEditsDelayAnAlertByLessThanAMinute(t *testing.T) {
