@@ -23,6 +23,12 @@ func init() {
 	// Another tool deletes the policies of a project in separate changes, while its jobs have no pod.
 	actions["lose-in-turn"] = &action{name: "lose-in-turn", args: "PROJECT forward|backward [undone]", take: (*player).loseInTurn}
 
+	// Another tool deletes the other policies of a project, and during the alert a command deletes that of a service.
+	actions["lose-then-delete"] = &action{name: "lose-then-delete", args: "SERVICE", take: (*player).loseThenDelete}
+
+	// Another tool deletes the policy of a job that has no pod, and the next run is short.
+	actions["lose-job"] = &action{name: "lose-job", args: "SERVICE", take: (*player).loseJob}
+
 	// One pod of a service has a stricter policy, and runs alone while the other is replaced. Then it loses that policy.
 	actions["replace-weaker"] = &action{name: "replace-weaker", args: "SERVICE", take: (*player).replaceWeaker}
 }
@@ -44,6 +50,14 @@ func (g *generator) losses(d dice) []string {
 	if d.IntN(3) == 0 {
 		g.met("lose-in-turn")
 		steps = append(steps, "lose-in-turn "+projects[0]+" "+d.pick("forward", "backward"))
+	}
+	if own := filter(g.running(), func(s *service) bool { return s.project == projects[0] }); len(own) > 0 && d.IntN(3) == 0 {
+		s, name := own[d.IntN(len(own))], "lose-then-delete"
+		if s.job {
+			name = "lose-job"
+		}
+		g.met(name)
+		steps = append(steps, name+" "+s.project+"/"+s.name)
 	}
 	return steps
 }

@@ -23,8 +23,7 @@ func (p *player) loseNarrowed(args []string) {
 		defer restoreModes()
 		p.settle()
 		during := p.observe(t.before)
-		opens := func(x call) bool { return t.before.verdicts[x].passes == no && during.verdicts[x].passes == yes }
-		if lowered = slices.ContainsFunc(t.before.changed(during), opens); !lowered {
+		if lowered = opens(t.before, during); !lowered {
 			return
 		}
 

@@ -51,16 +51,7 @@ func (p *player) loseInTurn(args []string) {
 		if len(opened) > 0 {
 			poll(patience, func() bool { alerts = p.terminal.highLossAlerts(); return len(alerts) > 0 })
 		}
-		if len(alerts) == 1 && !slices.ContainsFunc(alerts[0].Details.Advice, func(x advice) bool { return x.Purpose != "undo" }) {
-			p.note("  # alert: %s", alerts[0].Reason)
-			for _, x := range alerts[0].Details.Advice {
-				remedies = append(remedies, p.executeNoted(append(argumentsOf(x.Command), "--yes")...))
-				p.settle()
-				passed := p.send(worked, p.observe(during))
-				blocked = append(blocked, filter(worked, func(x call) bool { return !passed[x] })...)
-			}
-		}
-		if len(remedies) == 0 {
+		if remedies, blocked = p.followUndos(alerts, worked, during); len(remedies) == 0 {
 			c.createAgain(policies)
 		}
 	})
@@ -84,6 +75,21 @@ func (p *player) loseInTurn(args []string) {
 	})
 }
 
+// followUndos runs the commands of a single alert if all are undos, and returns which of some calls are blocked after any of them.
+func (p *player) followUndos(alerts []lossAlert, worked []call, during matrix) (remedies []*command, blocked []call) {
+	if len(alerts) != 1 || slices.ContainsFunc(alerts[0].Details.Advice, func(x advice) bool { return x.Purpose != "undo" }) {
+		return nil, nil
+	}
+	p.note("  # alert: %s", alerts[0].Reason)
+	for _, x := range alerts[0].Details.Advice {
+		remedies = append(remedies, p.executeNoted(append(argumentsOf(x.Command), "--yes")...))
+		p.settle()
+		passed := p.send(worked, p.observe(during))
+		blocked = append(blocked, filter(worked, func(x call) bool { return !passed[x] })...)
+	}
+	return remedies, blocked
+}
+
 // policiesOf returns the policies of a project, sorted by name.
 func (c *cluster) policiesOf(project string) (list []object) {
 	for _, kind := range policyTypes {
@@ -95,9 +101,12 @@ func (c *cluster) policiesOf(project string) (list []object) {
 	return list
 }
 
-// createAgain creates some deleted objects as they were.
+// createAgain creates those of some policies that are deleted as they were.
 func (c *cluster) createAgain(objects []object) {
 	for _, o := range objects {
+		if slices.ContainsFunc(c.policiesOf(fmt.Sprint(metadataOf(o)["namespace"])), func(x object) bool { return pathOf(x) == pathOf(o) }) {
+			continue
+		}
 		delete(metadataOf(o), "resourceVersion")
 		delete(metadataOf(o), "uid")
 		must(c.api.do(http.MethodPost, path.Dir(pathOf(o)), o, nil))

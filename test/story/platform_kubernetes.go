@@ -59,7 +59,13 @@ func (c *cluster) front(machine *space, user, kubeconfig string) string {
 	target, err := url.Parse(c.api.url)
 	must(err)
 	proxy := &httputil.ReverseProxy{
-		Rewrite: func(r *httputil.ProxyRequest) { r.SetURL(target) }, Transport: asUser{c.api, user}, FlushInterval: -1,
+		Rewrite: func(r *httputil.ProxyRequest) {
+			r.SetURL(target)
+			if r.Out.ContentLength > 0 { // the server closes the body when the response begins, and reading it would then abort that
+				r.Out.Body = io.NopCloser(io.LimitReader(r.Out.Body, r.Out.ContentLength))
+			}
+		},
+		Transport: asUser{c.api, user}, FlushInterval: -1,
 		ErrorHandler: func(w http.ResponseWriter, _ *http.Request, _ error) { w.WriteHeader(http.StatusBadGateway) },
 		ErrorLog:     log.New(io.Discard, "", 0),
 	}

@@ -64,7 +64,7 @@ func record(s story, steps source, with programs, folder fstest.MapFS) *recordin
 // the prompts of a terminal are for people. The steps that lose protection follow an alert that releases before v0.9.0 lack.
 func isComparable(step string) bool {
 	name, _, _ := strings.Cut(step, " ")
-	return !slices.Contains([]string{"keep-calling", "attend", "lose", "lose-in-turn", "lose-narrowed", "replace-weaker"}, name)
+	return !slices.Contains([]string{"keep-calling", "attend", "replace-weaker"}, name) && !strings.HasPrefix(name, "lose")
 }
 
 // outcomeOf returns what has happened since the player had some number of turns and of commands.

@@ -1,0 +1,117 @@
+package story
+
+import (
+	"slices"
+	"time"
+)
+
+// checkDelay is above the documented interval at which the daemon compares the protection of services.
+const checkDelay = 6 * time.Second
+
+// ownPolicy divides the policies of a service's project into the one that has its name, if any, and the others.
+func (c *cluster) ownPolicy(s *service) (own, others []object) {
+	all, isOwn := c.policiesOf(s.project), func(o object) bool { return metadataOf(o)["name"] == s.name }
+	return filter(all, isOwn), slices.DeleteFunc(slices.Clone(all), isOwn)
+}
+
+// opens reports whether a later matrix lets a call pass that an earlier one has blocked.
+func opens(before, later matrix) bool {
+	return slices.ContainsFunc(before.changed(later), func(x call) bool {
+		return before.verdicts[x].passes == no && later.verdicts[x].passes == yes
+	})
+}
+
+// loseThenDelete is the part of law 16 that the undos of an alert do not enforce what a command has narrowed during the loss.
+func (p *player) loseThenDelete(args []string) {
+	c, s := p.prepareLoss(), p.service(args[0])
+	if c == nil || s == nil {
+		return
+	}
+	own, others := c.ownPolicy(s)
+	if len(own) != 1 {
+		return
+	}
+	time.Sleep(newServiceDelay)
+
+	var isOpened bool
+	var alerts []lossAlert
+	var blocked []call
+	t := p.turn("lose", func(t *turn) {
+		t.rewrites = true
+		defer c.createAgain(slices.Concat(own, others))
+		for _, o := range others {
+			c.api.remove(o)
+		}
+		p.settle()
+		during := p.observe(t.before)
+		if isOpened = opens(t.before, during); !isOpened {
+			return
+		}
+
+		poll(patience, func() bool { return len(p.terminal.highLossAlerts()) > 0 })
+		p.executeNoted("policy", "delete", args[0], "--yes")
+		time.Sleep(checkDelay)
+		during = p.observe(during)
+		worked := filter(p.calls(), func(x call) bool {
+			return p.observed[x] && t.before.verdicts[x].passes == yes && during.verdicts[x].passes == yes
+		})
+		alerts = p.terminal.highLossAlerts()
+		_, blocked = p.followUndos(alerts, worked, during)
+	})
+	p.past[len(p.past)-1].diverged = true
+	if !isOpened {
+		return
+	}
+
+	p.checkLaw(16, func(k *checker) {
+		k.require(t, "one-alert", len(alerts) == 1, "got the alerts %+v, want one", alerts)
+		k.require(t, "remedy-blocks-nothing", len(blocked) == 0, "%v are blocked during the advice of %+v", blocked, alerts)
+		k.require(t, "alert-ends", poll(patience, func() bool { return len(p.terminal.highLossAlerts()) == 0 }), "%+v is still open", alerts)
+	})
+}
+
+// loseJob is the part of law 16 that a job gets an alert although it ends before that is due.
+func (p *player) loseJob(args []string) {
+	c, job := p.prepareLoss(), p.service(args[0])
+	if c == nil || job == nil || !job.job || len(job.pods) != 1 {
+		return
+	}
+	own, _ := c.ownPolicy(job)
+	time.Sleep(newServiceDelay)
+
+	var isOpened bool
+	var alerts []lossAlert
+	t := p.turn("lose", func(t *turn) {
+		t.rewrites = true
+		p.stopPods(job, 0)
+		defer func() { must(p.startPod(job)) }()
+		time.Sleep(checkDelay)
+		for _, o := range own {
+			c.api.remove(o)
+		}
+		p.settle()
+
+		must(p.startPod(job))
+		ends := time.Now().Add(checkDelay)
+		p.settle()
+		isOpened = opens(t.before, p.observe(t.before))
+		time.Sleep(time.Until(ends))
+		p.stopPods(job, 0)
+
+		if isOpened {
+			poll(patience, func() bool { alerts = p.terminal.highLossAlerts(); return len(alerts) > 0 })
+			p.followUndos(alerts, nil, p.observe(t.before))
+		}
+		c.createAgain(own)
+	})
+	p.past[len(p.past)-1].diverged = true
+	if !isOpened {
+		return
+	}
+
+	p.checkLaw(16, func(k *checker) {
+		k.require(t, "one-alert", len(alerts) == 1, "got the alerts %+v, want one", alerts)
+		k.require(t, "remedy-restores", t.before.same(t.after), "%v differ after the advice of %+v", t.before.changed(t.after), alerts)
+		k.require(t, "alert-ends", poll(patience, func() bool { return len(p.terminal.highLossAlerts()) == 0 }), "%+v is still open", alerts)
+	})
+}
