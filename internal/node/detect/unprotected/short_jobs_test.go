@@ -1,51 +1,79 @@
 package unprotected_test
 
 import (
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
+	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/policyhistory"
 )
 
+// runBriefly runs shop/db for one check.
+func (r *rig) runBriefly() {
+	r.run("shop/db")
+	r.pass(5 * time.Second)
+	r.end("shop/db")
+}
+
+// withoutAddress adds a pod of shop/db that is being created, or that has completed between two checks.
+func (r *rig) withoutAddress(edits ...func(*identity.Workload)) {
+	r.now = r.now.Add(time.Second)
+	pod := identity.Workload{
+		ID: "shop/next", Namespace: "shop", Name: "db-2", Source: identity.SourceKube, Since: r.now,
+		Labels: identity.Labels{"app": "db"}, Service: identity.Service{Namespace: "shop", Name: "db"},
+	}
+	for _, edit := range edits {
+		edit(&pod)
+	}
+	r.Index.Upsert(pod)
+}
+
 func TestShortJobWithLessProtection(t *testing.T) {
-	runBriefly := func(r *rig) {
-		r.run("shop/db")
-		r.pass(5 * time.Second)
-		r.end("shop/db")
-	}
-	complete := func(r *rig) { // between two checks
-		r.run("shop/db")
-		pod := *r.db()
-		r.end("shop/db")
-		pod.Source, pod.Local, pod.Addrs, pod.Node = identity.SourceKube, false, nil, ""
-		r.Index.Upsert(pod)
-	}
-	lose := func(r *rig) { r.object("shop/closed", ""); r.expect() }
-	restore := func(r *rig) { r.object("shop/closed", closeIn); r.expect() }
+	const own = "podSelector: {matchLabels: {app: db, version: '1'}}, policyTypes: [Ingress]"
+	version := func(v string) func(*identity.Workload) { return func(x *identity.Workload) { x.Labels["version"] = v } }
+	attached := func(x *identity.Workload) { x.ID, x.Local, x.Source = "shop/db", true, identity.SourceCNI }
+	start := func(r *rig) { r.withoutAddress(version("1"), attached) }
+	run := func(r *rig) { start(r); r.pass(5 * time.Second); r.end("shop/db") }
+	complete := func(r *rig) { r.withoutAddress(version("1")) }
+	remove := func(r *rig) { r.object("shop/db", "") }
+	lose := func(r *rig) { remove(r); r.expect() }
+	restore := func(r *rig) { r.object("shop/db", own); r.expect() }
+	wait := func(r *rig) { r.pass(time.Minute) }
 	undo := []string{"shop/db lost the isolation of ingress;", "restore it: bulkhead undo 2;"}
 
+	type steps = []func(*rig)
 	for _, tt := range []struct {
 		name  string
-		steps []func(*rig)
+		steps steps
 		want  []string
 	}{
-		{"it ends within the wait", []func(*rig){lose, runBriefly}, undo},
-		{"it ends before a check", []func(*rig){lose, complete}, undo},
-		{"it has completed before the loss", []func(*rig){complete, lose}, nil},
-		{"it has run between two losses", []func(*rig){lose, restore, complete, lose}, nil},
-		{"its policy returns within the wait", []func(*rig){lose, runBriefly, restore, lose}, nil},
-		{"a command has declared the loss", []func(*rig){func(r *rig) { r.command("shop/closed", "") }, runBriefly}, nil},
-		{"it is deleted after its policy", []func(*rig){func(r *rig) {
-			r.run("shop/db")
-			r.object("shop/closed", "")
-			r.pass(5 * time.Second)
-			r.end("shop/db")
+		{"it ends within the wait", steps{lose, run}, undo},
+		{"it ends before a check", steps{lose, complete}, undo},
+		{"it has completed before the loss", steps{complete, lose}, nil},
+		{"it has run between two losses", steps{lose, restore, complete, lose}, nil},
+		{"its policy returns within the wait", steps{lose, run, restore, lose}, nil},
+		{"a command has declared the loss", steps{func(r *rig) { r.command("shop/db", "") }, wait, run}, nil},
+		{"it is deleted after its policy", steps{start, remove, run}, nil},
+		{"it starts while it is being deleted", steps{remove, run}, nil},
+		{"it moves to the network of the node", steps{lose, func(r *rig) {
+			r.withoutAddress(func(x *identity.Workload) { x.HostNetwork = true })
 		}}, nil},
+		{"its labels change with the selector", steps{
+			func(r *rig) { r.object("shop/db", strings.Replace(own, "'1'", "'2'", 1)) }, wait,
+			func(r *rig) { r.withoutAddress(version("2")) },
+		}, nil},
+		{"a command lowers its mode after a repair", steps{lose, run, wait, restore, func(r *rig) {
+			r.label("shop", map[string]string{"": "enforce", "db": "alert"})
+			r.journal = slices.Insert(r.journal, 0, policyhistory.Entry{Time: r.now, Modes: r.changes[0].Modes})
+		}, wait, run}, nil},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			r := newRig(t, inKubernetes)
-			r.run("shop/db")
-			r.object("shop/closed", closeIn)
+			start(r)
+			r.object("shop/db", own)
 			r.label("shop", enforce)
 			r.expect()
 			r.end("shop/db")
@@ -53,8 +81,67 @@ func TestShortJobWithLessProtection(t *testing.T) {
 			for _, step := range tt.steps {
 				step(r)
 			}
-			r.expect(tt.want...)
-			restore(r)
+			if r.expect(tt.want...); tt.want != nil {
+				restore(r)
+			}
 		})
 	}
+}
+
+func TestShortJobOnAHost(t *testing.T) {
+	r := newRig(t)
+	r.run("shop/db")
+	r.write(shopPolicy)
+	r.expect()
+	r.end("shop/db")
+
+	r.write("")
+	r.expect()
+	r.runBriefly()
+	r.expect("shop/db lost")
+	r.write(shopPolicy)
+	r.expect()
+
+	r.apply(api.ApplyRequest{Mode: "alert", Services: []string{"default/shop-db"}})
+	r.expect()
+	r.runBriefly()
+	r.expect()
+}
+
+// newStoppedJob returns a namespace with a default deny, in which shop/web runs and shop/db has ended.
+func newStoppedJob(t *testing.T) *rig {
+	r := newRig(t, inKubernetes)
+	r.run("shop/db shop/web")
+	r.objects(map[string]string{"shop/closed": closeIn, "shop/allow": allowAPI})
+	r.label("shop", enforce)
+	r.expect()
+	r.end("shop/db")
+	return r
+}
+
+func TestStoppedJobForgetsARepairedLoss(t *testing.T) {
+	r := newStoppedJob(t)
+	r.object("shop/closed", "")
+	r.expect("shop/web lost")
+	r.object("shop/closed", closeIn)
+	r.expect()
+
+	r.object("shop/closed", "")
+	r.expect("shop/web lost")
+	r.runBriefly()
+	r.expect("shop/db, shop/web lost", "restore it: bulkhead undo 4;")
+}
+
+func TestRepairDoesNotTryTheRulesOfAStoppedJob(t *testing.T) {
+	r := newStoppedJob(t)
+	r.end("shop/web")
+	for _, step := range []func(){
+		func() { r.label("shop", nil) }, func() { r.object("shop/allow", "") },
+		func() { r.label("shop", enforce) }, func() { r.label("shop", nil) },
+	} {
+		step()
+		r.expect()
+	}
+	r.runBriefly()
+	r.expect("bulkhead protect shop/db;")
 }

@@ -119,7 +119,7 @@ func (w *Watcher) counts(s *state.State, x *identity.Workload) bool {
 func (w *Watcher) watches(s *state.State, x *identity.Workload) bool {
 	_, isInKubernetes := s.View.Nodes[x.Node]
 	isWatched := s.View.IsHere(x) || w.owner == "" && isInKubernetes
-	if !isWatched || s.Unidentified[x.ID] != nil {
+	if !isWatched || x.HostNetwork || s.Unidentified[x.ID] != nil {
 		return false
 	}
 	return w.env.Config.Kubernetes == nil || !w.hooks.Terminating(x) // the pods of a deleted service outlast its policies
@@ -180,6 +180,11 @@ func (w *Watcher) followFor(c change, sub subject, running members) {
 	r, present := w.records[sub], running.workloadsOf(c.after, sub)
 	workloads := r.withStandIns(present)
 	if r.lostBy(c.after, sub, workloads...) == 0 {
+		isStopped := len(running[sub]) == 0 && sub.quarantine == "" // so observe does not see its repair
+		if isStopped && r.lostBy(c.before, sub, workloads...) != 0 {
+			r.Missing = 0
+			w.raise(sub, r, c.at)
+		}
 		return
 	}
 
