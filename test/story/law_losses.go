@@ -71,6 +71,8 @@ type lossAlert struct {
 	}
 }
 
+func (a lossAlert) String() string { return a.Reason + "; " + a.Advice }
+
 func (h *host) lossAlerts() (open []lossAlert) {
 	for _, a := range h.alerts() {
 		var loss lossAlert

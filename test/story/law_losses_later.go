@@ -31,7 +31,7 @@ func (p *player) loseThenDelete(args []string) {
 	if len(own) != 1 {
 		return
 	}
-	time.Sleep(newServiceDelay)
+	time.Sleep(unprotectedDelay) // recent edits count as a part of the loss, and can rule out the undo by themselves
 
 	var isOpened bool
 	var alerts []lossAlert
@@ -48,7 +48,8 @@ func (p *player) loseThenDelete(args []string) {
 			return
 		}
 
-		poll(patience, func() bool { return len(p.terminal.highLossAlerts()) > 0 })
+		poll(patience, func() bool { alerts = p.terminal.highLossAlerts(); return len(alerts) > 0 })
+		p.note("  # alerts: %v", alerts)
 		p.executeNoted("policy", "delete", args[0], "--yes")
 		time.Sleep(checkDelay)
 		during = p.observe(during)
@@ -56,6 +57,7 @@ func (p *player) loseThenDelete(args []string) {
 			return p.observed[x] && t.before.verdicts[x].passes == yes && during.verdicts[x].passes == yes
 		})
 		alerts = p.terminal.highLossAlerts()
+		p.note("  # alerts: %v", alerts)
 		_, blocked = p.followUndos(alerts, worked, during)
 	})
 	p.past[len(p.past)-1].diverged = true
@@ -64,9 +66,9 @@ func (p *player) loseThenDelete(args []string) {
 	}
 
 	p.checkLaw(16, func(k *checker) {
-		k.require(t, "one-alert", len(alerts) == 1, "got the alerts %+v, want one", alerts)
-		k.require(t, "remedy-blocks-nothing", len(blocked) == 0, "%v are blocked during the advice of %+v", blocked, alerts)
-		k.require(t, "alert-ends", poll(patience, func() bool { return len(p.terminal.highLossAlerts()) == 0 }), "%+v is still open", alerts)
+		k.require(t, "one-alert", len(alerts) == 1, "got the alerts %v, want one", alerts)
+		k.require(t, "remedy-blocks-nothing", len(blocked) == 0, "%v are blocked during the advice of %v", blocked, alerts)
+		k.require(t, "alert-ends", poll(patience, func() bool { return len(p.terminal.highLossAlerts()) == 0 }), "%v is still open", alerts)
 	})
 }
 
@@ -89,7 +91,7 @@ func (p *player) loseJob(args []string) {
 		for _, o := range own {
 			c.api.remove(o)
 		}
-		p.settle()
+		time.Sleep(unprotectedDelay) // an earlier run may belong to the deletion of the job
 
 		must(p.startPod(job))
 		ends := time.Now().Add(checkDelay)
@@ -110,8 +112,8 @@ func (p *player) loseJob(args []string) {
 	}
 
 	p.checkLaw(16, func(k *checker) {
-		k.require(t, "one-alert", len(alerts) == 1, "got the alerts %+v, want one", alerts)
-		k.require(t, "remedy-restores", t.before.same(t.after), "%v differ after the advice of %+v", t.before.changed(t.after), alerts)
-		k.require(t, "alert-ends", poll(patience, func() bool { return len(p.terminal.highLossAlerts()) == 0 }), "%+v is still open", alerts)
+		k.require(t, "one-alert", len(alerts) == 1, "got the alerts %v, want one", alerts)
+		k.require(t, "remedy-restores", t.before.same(t.after), "%v differ after the advice of %v", t.before.changed(t.after), alerts)
+		k.require(t, "alert-ends", poll(patience, func() bool { return len(p.terminal.highLossAlerts()) == 0 }), "%v is still open", alerts)
 	})
 }
