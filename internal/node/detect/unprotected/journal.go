@@ -193,7 +193,7 @@ func takenBy(edit api.PolicyText, current *policy.Set, r record, x *identity.Wor
 	if dropsMode && r.ModeFrom == api.ModeFromPolicy {
 		return r.Parts
 	}
-	return taken | partsBy(before, x)&^partsBy(after, x)
+	return taken | partsBy(before, x)&^partsBy(after, x)&^partsBy(current, x)
 }
 
 // openedBeside is like openedBy for the current policies of a workload, with one version of an edited policy.

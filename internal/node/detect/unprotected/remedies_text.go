@@ -7,12 +7,14 @@ import (
 	"strings"
 
 	"github.com/bulkhead-firewall/bulkhead/alert"
+	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/directory"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/advice"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/count"
+	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
 // adviseRestoring adds the commands that end a loss to its alert, with the text that explains them.
@@ -52,8 +54,16 @@ func (w *Watcher) adviseRestoring(ctx context.Context, a *alert.Alert, s *state.
 	}
 	if hasPurpose(list, advice.Enforce) && w.env.Config.Kubernetes != nil {
 		a.Advice += "; if a commit has lowered the mode, revert that commit instead"
+		if slices.ContainsFunc(group, w.hadModeOfNamespace) {
+			a.Advice += "; a mode for one service does not restore the label of its Namespace, which stopped and new services may need"
+		}
 	}
 	a.Advice += "; to accept the new state, acknowledge this alert"
+}
+
+// hadModeOfNamespace reports whether a service has lost the mode that the label of its Namespace gave it.
+func (w *Watcher) hadModeOfNamespace(f finding) bool {
+	return f.now.mode != policy.Enforce && w.records[f.subject].ModeFrom == api.ModeFromLabel
 }
 
 func hasPurpose(list []advice.Advice, p advice.Purpose) bool {

@@ -145,3 +145,62 @@ func TestRepairDoesNotTryTheRulesOfAStoppedJob(t *testing.T) {
 	r.runBriefly()
 	r.expect("bulkhead protect shop/db;")
 }
+
+func TestJobLosesWhatItHasGainedWhileStopped(t *testing.T) {
+	mode := func(r *rig, modes map[string]string) {
+		r.label("shop", modes)
+		r.journal = slices.Insert(r.journal, 0, policyhistory.Entry{Time: r.now, Modes: r.changes[0].Modes})
+	}
+	for _, tt := range []struct {
+		name   string
+		happen func(*rig)
+		want   []string
+	}{
+		{"nothing changes", func(*rig) {}, nil},
+		{"a tool deletes its policy", func(r *rig) { r.object("shop/closed", "") }, []string{"came from Policy shop/closed;", "bulkhead undo 3;"}},
+		{"a tool lowers the mode", func(r *rig) { r.label("shop", map[string]string{"": "alert"}) }, []string{
+			"bulkhead mode shop/db enforce;", "does not restore the label of its Namespace",
+		}},
+		{"a tool deletes a later policy", func(r *rig) {
+			r.object("shop/out", closeOut)
+			r.expect()
+			r.object("shop/out", "")
+		}, []string{"lost the isolation of egress;"}},
+		{"a command deletes its policy", func(r *rig) { r.command("shop/closed", "") }, nil},
+		{"a command lowers the mode", func(r *rig) { mode(r, map[string]string{"": "alert"}) }, nil},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			r := newRig(t, inKubernetes)
+			r.runBriefly()
+			r.object("shop/closed", closeIn)
+			r.expect()
+			mode(r, enforce)
+			r.expect()
+
+			tt.happen(r)
+			r.expect()
+			r.runBriefly()
+			r.expect(tt.want...)
+		})
+	}
+}
+
+// The default deny still isolates the job, so the command takes nothing.
+func TestDeletedPolicyDoesNotDeclareALostMode(t *testing.T) {
+	removeMode, deletePolicy := func(r *rig) { r.label("shop", nil) }, func(r *rig) { r.command("shop/db", "") }
+	for name, steps := range map[string][]func(*rig){"before the loss": {deletePolicy, removeMode}, "after it": {removeMode, deletePolicy}} {
+		t.Run(name, func(t *testing.T) {
+			r := newStoppedJob(t)
+			r.run("shop/db")
+			r.object("shop/db", isolating("app: db", 80))
+			r.expect()
+			r.end("shop/db shop/web")
+			for _, step := range steps {
+				step(r)
+				r.expect()
+			}
+			r.runBriefly()
+			r.expect("shop/db lost mode enforce")
+		})
+	}
+}
