@@ -154,21 +154,6 @@ func (w *Watcher) differences(ctx context.Context, s *state.State, running membe
 	return list
 }
 
-// noteStart notes that a stopped service has got a new workload that lacks something. A short job does not outlast the wait,
-// and its pod may have ended before any check.
-func (w *Watcher) noteStart(s *state.State, sub subject) {
-	l := w.lapses[sub]
-	if l == nil || len(l.causes) == 0 || !l.since.IsZero() || sub.quarantine != "" {
-		return
-	}
-
-	// A workload that starts with the cause may belong to a service that is being deleted.
-	settled := l.causes[len(l.causes)-1].at.Add(settleTime)
-	l.hasStarted = slices.ContainsFunc(s.View.In(sub.Namespace), func(x *identity.Workload) bool {
-		return x.Service == sub.Service && x.Since.After(settled) && w.watches(s, x) && w.records[sub].lostBy(s, sub, x) != 0
-	})
-}
-
 // isExamined reports whether a subject can have a finding. One that has started with a loss has it while it is stopped too, because
 // the next workload would lack the same. So does one with an alert. Both end with the subject's deletion.
 func (w *Watcher) isExamined(ctx context.Context, s *state.State, sub subject, running members) bool {

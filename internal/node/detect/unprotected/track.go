@@ -283,29 +283,6 @@ func (w *Watcher) observe(s *state.State, running members, now time.Time) {
 	}
 }
 
-// observeStopped raises the record of a stopped service by what a change gives to its next workload, and notes a repair.
-func (w *Watcher) observeStopped(c change, sub subject) {
-	r, standIn := w.records[sub], members{}.workloadsOf(c.after, sub)
-	workloads := r.withStandIns(standIn)
-	if standIn == nil || r.lostBy(c.after, sub, workloads...) != 0 {
-		return
-	}
-
-	active := protectionOf(c.after, sub, standIn...).active()
-	gains := active&^r.Parts&^protectionOf(c.before, sub, standIn...).active() != 0
-	isLasting := !w.checked.IsZero() && c.after.Modes.Resolve(sub.Service).Source != state.FromResponse // see follow and observe
-	switch {
-	case gains && isLasting && len(r.Groups) == 0:
-		r.Parts, r.Stray = r.Parts|active, r.Stray && active&isolation == 0
-		described := w.describe(c.after, standIn, r) // its labels and Untried wait for a workload
-		r.Policies, r.ModeFrom = described.Policies, described.ModeFrom
-	case r.lostBy(c.before, sub, workloads...) == 0:
-		return
-	}
-	r.Missing = 0
-	w.raise(sub, r, c.at)
-}
-
 // onlyStraysEnforce reports whether the mode of some workloads is stricter than that of their service, because they have no owner.
 func (w *Watcher) onlyStraysEnforce(s *state.State, sub subject, workloads []*identity.Workload) bool {
 	isManaged := func(x *identity.Workload) bool { return !w.env.Index.IsStray(x) }

@@ -146,6 +146,9 @@ func (m *team) set(name string, s setting) {
 	if m.current[name] == s || !s.exists && !m.current[name].exists {
 		return
 	}
+	if _, isEdited := m.before[uint64(len(m.changes))][name]; isEdited { // a change has one edit of each object
+		m.now = m.now.Add(time.Millisecond)
+	}
 	switch {
 	case name != modeSetting:
 		m.object("shop/"+name, s.spec())

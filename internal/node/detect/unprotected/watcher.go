@@ -6,6 +6,7 @@
 // Rules that differ from that state have their own alerts.
 //
 //   - parts.go defines protection, record.go has the last known one, and track.go follows the changes of the state;
+//   - stopped.go follows the services that have no running workload;
 //   - groups.go decides what is expected of each pod of a service whose pods differ, and regroup.go updates that;
 //   - journal.go recognizes the commands of the kubectl plugin, which reach a daemon like the writes of any other tool;
 //   - findings.go decides which differences are reported, episodes.go groups them into alerts, and text.go words those;

@@ -18,6 +18,12 @@ func (r *rig) runBriefly() {
 	r.end("shop/db")
 }
 
+// labelByCommand sets the modes of the namespace shop with the plugin.
+func (r *rig) labelByCommand(modes map[string]string) {
+	r.label("shop", modes)
+	r.journal = slices.Insert(r.journal, 0, policyhistory.Entry{Time: r.now, Modes: r.changes[0].Modes})
+}
+
 // withoutAddress adds a pod of shop/db that is being created, or that has completed between two checks.
 func (r *rig) withoutAddress(edits ...func(*identity.Workload)) {
 	r.now = r.now.Add(time.Second)
@@ -66,8 +72,7 @@ func TestShortJobWithLessProtection(t *testing.T) {
 			func(r *rig) { r.withoutAddress(version("2")) },
 		}, nil},
 		{"a command lowers its mode after a repair", steps{lose, run, wait, restore, func(r *rig) {
-			r.label("shop", map[string]string{"": "enforce", "db": "alert"})
-			r.journal = slices.Insert(r.journal, 0, policyhistory.Entry{Time: r.now, Modes: r.changes[0].Modes})
+			r.labelByCommand(map[string]string{"": "enforce", "db": "alert"})
 		}, wait, run}, nil},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
@@ -133,48 +138,84 @@ func TestStoppedJobForgetsARepairedLoss(t *testing.T) {
 }
 
 func TestRepairDoesNotTryTheRulesOfAStoppedJob(t *testing.T) {
-	r := newStoppedJob(t)
-	r.end("shop/web")
-	for _, step := range []func(){
-		func() { r.label("shop", nil) }, func() { r.object("shop/allow", "") },
-		func() { r.label("shop", enforce) }, func() { r.label("shop", nil) },
+	for name, set := range map[string]func(r *rig, exists bool){
+		"mode":         func(r *rig, exists bool) { r.label("shop", map[bool]map[string]string{true: enforce}[exists]) },
+		"default deny": func(r *rig, exists bool) { r.object("shop/closed", map[bool]string{true: closeIn}[exists]) },
 	} {
-		step()
-		r.expect()
+		t.Run(name, func(t *testing.T) {
+			r := newStoppedJob(t)
+			r.end("shop/web")
+			set(r, false)
+			r.object("shop/allow", "")
+			r.expect()
+			set(r, true)
+			r.expect()
+
+			set(r, false)
+			r.expect()
+			r.runBriefly()
+			r.expect("bulkhead protect shop/db;")
+		})
 	}
-	r.runBriefly()
-	r.expect("bulkhead protect shop/db;")
+}
+
+func TestServiceReturnsWithItsExemption(t *testing.T) {
+	const wide = "podSelector: {matchLabels: {app: db}}, policyTypes: [Ingress], ingress: [{}]"
+	exempt := map[string]string{"": "enforce", "db": "learn"}
+	for name, tt := range map[string]struct{ install, uninstall func(*rig) }{
+		"a wide rule": {func(r *rig) { r.object("shop/db", wide) }, func(r *rig) { r.object("shop/db", "") }},
+		"a mode":      {func(r *rig) { r.label("shop", exempt) }, func(r *rig) { r.label("shop", enforce) }},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newRig(t, inKubernetes)
+			r.object("shop/closed", closeIn)
+			r.label("shop", enforce)
+			for range 2 {
+				tt.install(r)
+				r.run("shop/db")
+				r.expect()
+				r.end("shop/db")
+				tt.uninstall(r)
+				r.expect()
+			}
+		})
+	}
+}
+
+func TestModeOfAServiceLeavesTheLabel(t *testing.T) {
+	r := newStoppedJob(t)
+	r.label("shop", map[string]string{"": "alert"})
+	r.expect("bulkhead mode shop/web enforce;", "does not restore the label of its Namespace")
 }
 
 func TestJobLosesWhatItHasGainedWhileStopped(t *testing.T) {
-	mode := func(r *rig, modes map[string]string) {
-		r.label("shop", modes)
-		r.journal = slices.Insert(r.journal, 0, policyhistory.Entry{Time: r.now, Modes: r.changes[0].Modes})
-	}
 	for _, tt := range []struct {
 		name   string
 		happen func(*rig)
 		want   []string
 	}{
 		{"nothing changes", func(*rig) {}, nil},
-		{"a tool deletes its policy", func(r *rig) { r.object("shop/closed", "") }, []string{"came from Policy shop/closed;", "bulkhead undo 3;"}},
-		{"a tool lowers the mode", func(r *rig) { r.label("shop", map[string]string{"": "alert"}) }, []string{
-			"bulkhead mode shop/db enforce;", "does not restore the label of its Namespace",
-		}},
+		{"a tool deletes its policy", func(r *rig) { r.object("shop/closed", "") }, []string{"came from Policy shop/closed;", "bulkhead protect shop/db;"}},
+		{"a tool lowers the mode", func(r *rig) { r.label("shop", map[string]string{"": "alert"}) }, []string{tryFirst}},
 		{"a tool deletes a later policy", func(r *rig) {
 			r.object("shop/out", closeOut)
 			r.expect()
 			r.object("shop/out", "")
 		}, []string{"lost the isolation of egress;"}},
 		{"a command deletes its policy", func(r *rig) { r.command("shop/closed", "") }, nil},
-		{"a command lowers the mode", func(r *rig) { mode(r, map[string]string{"": "alert"}) }, nil},
+		{"commands replace its policy, and delete the new one", func(r *rig) {
+			r.command("shop/closed", "")
+			r.command("shop/own", closeIn)
+			r.command("shop/own", "")
+		}, nil},
+		{"a command lowers the mode", func(r *rig) { r.labelByCommand(map[string]string{"": "alert"}) }, nil},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			r := newRig(t, inKubernetes)
 			r.runBriefly()
 			r.object("shop/closed", closeIn)
 			r.expect()
-			mode(r, enforce)
+			r.labelByCommand(enforce)
 			r.expect()
 
 			tt.happen(r)
