@@ -2,6 +2,7 @@ package unprotected
 
 import (
 	"slices"
+	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
@@ -52,6 +53,42 @@ func gainedBy(c change, sub subject, x *identity.Workload) parts {
 		gained &^= opened | someRule
 	}
 	return gained
+}
+
+// unsettled has the parts that a running service has just gained by the end of an exemption. Its deletion may have begun with that.
+type unsettled struct {
+	parts parts
+	at    time.Time
+}
+
+// noteUnsettled notes such a gain before the record of the service rises.
+func (w *Watcher) noteUnsettled(c change, sub subject, workloads []*identity.Workload) {
+	if added := protectionOf(c.after, sub, workloads...).active() &^ w.records[sub].Parts; added != 0 {
+		added &^= protectionOf(c.before, sub, workloads...).active() | gainedBy(c, sub, workloads[0])
+		if added != 0 {
+			w.unsettled[sub] = unsettled{added | w.unsettled[sub].parts, c.at}
+		}
+	}
+}
+
+// dropUnsettled takes such a gain from the record of a service that has stopped, so that it can return with its exemption.
+func (w *Watcher) dropUnsettled(sub subject) {
+	if r, gain := w.records[sub], w.unsettled[sub]; r.Parts&gain.parts != 0 && len(r.Groups) == 0 {
+		r.Parts &^= gain.parts
+		w.put(sub, r)
+	}
+	delete(w.unsettled, sub)
+}
+
+// settleGains keeps the gains of the services that have outlasted them, and drops those of the stopped ones.
+func (w *Watcher) settleGains(running members) {
+	for sub, gain := range w.unsettled {
+		if len(running[sub]) == 0 {
+			w.dropUnsettled(sub)
+		} else if w.checked.Sub(gain.at) >= settleTime {
+			delete(w.unsettled, sub)
+		}
+	}
 }
 
 // noteStart notes that a stopped service has got a new workload that lacks something. A short job does not outlast the wait,

@@ -162,23 +162,36 @@ func TestRepairDoesNotTryTheRulesOfAStoppedJob(t *testing.T) {
 func TestServiceReturnsWithItsExemption(t *testing.T) {
 	const wide = "podSelector: {matchLabels: {app: db}}, policyTypes: [Ingress], ingress: [{}]"
 	exempt := map[string]string{"": "enforce", "db": "learn"}
-	for name, tt := range map[string]struct{ install, uninstall func(*rig) }{
+	for name, exemption := range map[string]struct{ add, remove func(*rig) }{
 		"a wide rule": {func(r *rig) { r.object("shop/db", wide) }, func(r *rig) { r.object("shop/db", "") }},
 		"a mode":      {func(r *rig) { r.label("shop", exempt) }, func(r *rig) { r.label("shop", enforce) }},
 	} {
-		t.Run(name, func(t *testing.T) {
-			r := newRig(t, inKubernetes)
-			r.object("shop/closed", closeIn)
-			r.label("shop", enforce)
-			for range 2 {
-				tt.install(r)
+		for _, tt := range []struct {
+			name      string
+			uninstall func(*rig)
+			want      []string
+		}{
+			{"the pod goes first", func(r *rig) { r.end("shop/db"); exemption.remove(r); r.expect() }, nil},
+			{"the pod goes last", func(r *rig) { exemption.remove(r); r.pass(5 * time.Second); r.end("shop/db"); r.expect() }, nil},
+			{"it returns before a check", func(r *rig) { exemption.remove(r); r.pass(5 * time.Second); r.end("shop/db") }, nil},
+			{"the pod stays", func(r *rig) { exemption.remove(r); r.pass(5 * time.Second) }, []string{"shop/db lost"}},
+			{"the pod has run without it", func(r *rig) { exemption.remove(r); r.expect(); r.end("shop/db") }, []string{"shop/db lost"}},
+		} {
+			t.Run(name+", and "+tt.name, func(t *testing.T) {
+				r := newRig(t, inKubernetes)
+				r.object("shop/closed", closeIn)
+				r.label("shop", enforce)
+				exemption.add(r)
 				r.run("shop/db")
 				r.expect()
-				r.end("shop/db")
+
 				tt.uninstall(r)
-				r.expect()
-			}
-		})
+				exemption.add(r)
+				r.pass(5 * time.Second)
+				r.run("shop/db")
+				r.expect(tt.want...)
+			})
+		}
 	}
 }
 

@@ -167,14 +167,21 @@ func (w *Watcher) follow(c change) {
 		defer w.observe(c.after, running, c.at)
 	}
 
-	for sub, r := range w.records {
+	for sub := range w.records {
 		if c.namespaces != nil && !slices.Contains(c.namespaces, sub.Namespace) {
 			continue
 		}
-		if r.Parts != 0 {
+
+		isService, isStopped := sub.quarantine == "", len(running[sub]) == 0
+		if isStopped {
+			w.dropUnsettled(sub)
+		} else if isService {
+			w.noteUnsettled(c, sub, running[sub])
+		}
+		if w.records[sub].Parts != 0 {
 			w.followFor(c, sub, running)
 		}
-		if len(running[sub]) == 0 && sub.quarantine == "" {
+		if isStopped && isService {
 			w.observeStopped(c, sub)
 		}
 	}

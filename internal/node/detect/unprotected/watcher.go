@@ -74,6 +74,7 @@ type Watcher struct {
 
 	lastCause time.Time // of any lapse
 	recent    []change  // within sameCause; oldest first
+	unsettled map[subject]unsettled
 
 	edits editTracker
 
@@ -125,6 +126,7 @@ type cause struct {
 // New creates the Watcher. Call Connect before using it.
 func New(e env.Env, desired *desired.State) *Watcher {
 	w := &Watcher{env: e, desired: desired, queued: make(chan struct{}, 1), lapses: map[subject]*lapse{}, sent: map[string]string{}}
+	w.unsettled = map[subject]unsettled{}
 	shared := e.Ledger
 	if shared == nil {
 		w.private = ledger.New(e.Store, e.Hub, e.Log, e.Now)
@@ -240,6 +242,7 @@ func (w *Watcher) Check(ctx context.Context) {
 
 	w.checked = w.env.Now()
 	running := w.running(s, nil)
+	w.settleGains(running)
 	w.forgetRolledOut(ctx, s, running)
 	w.catchUp(s, running)
 	w.observe(s, running, w.env.Now())
@@ -253,7 +256,7 @@ func (w *Watcher) Check(ctx context.Context) {
 	w.readOrigins(ctx, s, running)
 	w.settled = nil
 	isObserved := w.version == observed // a record that was written since then may need more
-	if isObserved && !waiting && !isOpen && !w.awaitsExpiry() {
+	if isObserved && !waiting && !isOpen && len(w.unsettled) == 0 && !w.awaitsExpiry() {
 		w.settled = s
 	}
 }
@@ -304,6 +307,7 @@ func (w *Watcher) load(s *state.State) (watches bool) {
 			w.records, w.checked = nil, time.Time{}
 			w.recent, w.edits = nil, editTracker{table: w.edits.table}
 			clear(w.lapses)
+			clear(w.unsettled)
 			clear(w.sent)
 			return false
 		}
