@@ -88,17 +88,23 @@ func isSilenced(al *alert.Alert) bool {
 }
 
 func (f *alertFilter) involvesService(al *alert.Alert) bool {
-	if f.selected.Matches(al.Client.Service) || f.selected.Matches(al.Server.Service) {
-		return true
-	}
-	return al.Details != nil && slices.ContainsFunc(al.Details.Edges, func(e alert.Edge) bool { return f.selected.Matches(e.Server) })
+	return slices.ContainsFunc(involvedIn(al), f.selected.Matches)
 }
 
 func (f *alertFilter) inNamespace(al *alert.Alert) bool {
-	if f.in(al.Client.Service, al.Client.Workload, al.Server.Service, al.Server.Workload) {
-		return true
+	return f.in(append(involvedIn(al), al.Client.Workload, al.Server.Workload)...)
+}
+
+// involvedIn returns the services that an alert is about.
+func involvedIn(al *alert.Alert) []string {
+	services := []string{al.Client.Service, al.Server.Service}
+	if al.Details == nil {
+		return services
 	}
-	return al.Details != nil && slices.ContainsFunc(al.Details.Edges, func(e alert.Edge) bool { return f.in(e.Server) })
+	for _, e := range al.Details.Edges {
+		services = append(services, e.Server)
+	}
+	return append(services, al.Details.Affected...)
 }
 
 func (a *app) alerts() *cobra.Command {
