@@ -29,6 +29,9 @@ func init() {
 	// Another tool deletes the policy of a job that has no pod, and the next run is short.
 	actions["lose-job"] = &action{name: "lose-job", args: "SERVICE", take: (*player).loseJob}
 
+	// A service is exempt by a wide rule. Another tool deletes that just before the pods, and later installs both again.
+	actions["lose-exemption"] = &action{name: "lose-exemption", args: "SERVICE", take: (*player).loseExemption}
+
 	// One pod of a service has a stricter policy, and runs alone while the other is replaced. Then it loses that policy.
 	actions["replace-weaker"] = &action{name: "replace-weaker", args: "SERVICE", take: (*player).replaceWeaker}
 }

@@ -117,3 +117,43 @@ func (p *player) loseJob(args []string) {
 		k.require(t, "alert-ends", poll(patience, func() bool { return len(p.terminal.highLossAlerts()) == 0 }), "%v is still open", alerts)
 	})
 }
+
+// loseExemption is the part of law 16 that a deleted service may return with its wide rule. The service must be isolated.
+func (p *player) loseExemption(args []string) {
+	c, s := p.prepareLoss(), p.service(args[0])
+	if c == nil || s == nil || len(s.pods) != 1 {
+		return
+	}
+	wide := object{
+		"apiVersion": "bulkhead.dev/v1alpha1", "kind": "Policy", "metadata": object{"name": "exemption", "namespace": s.project},
+		"spec": object{"podSelector": object{"matchLabels": object{"app": s.app}}, "ingress": []object{{}}},
+	}
+
+	var first, afterReturn []lossAlert
+	t := p.turn("lose", func(t *turn) {
+		t.rewrites = true
+		c.api.put(wide)
+		poll(patience, func() bool { first = p.terminal.highLossAlerts(); return len(first) > 0 })
+		for _, a := range first {
+			p.executeNoted("alerts", "ack", a.ID)
+		}
+		time.Sleep(checkDelay)
+
+		c.api.remove(wide)
+		p.settle()
+		p.stopPods(s, 0)
+		time.Sleep(checkDelay)
+
+		c.api.put(wide)
+		must(p.startPod(s))
+		time.Sleep(unprotectedDelay)
+		afterReturn = p.terminal.highLossAlerts()
+		c.api.remove(wide)
+	})
+	p.past[len(p.past)-1].diverged = true
+
+	p.checkLaw(16, func(k *checker) {
+		k.require(t, "one-alert", len(first) == 1, "got the alerts %v, want one", first)
+		k.require(t, "return-is-no-loss", len(afterReturn) == 0, "got the alerts %v, want none", afterReturn)
+	})
+}
