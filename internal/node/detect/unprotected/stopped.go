@@ -1,6 +1,7 @@
 package unprotected
 
 import (
+	"maps"
 	"slices"
 	"time"
 
@@ -30,13 +31,17 @@ func (w *Watcher) observeStopped(c change, sub subject) {
 	isLasting := !w.checked.IsZero() && c.after.Modes.Resolve(sub.Service).Source != state.FromResponse // see follow and observe
 	if isLasting && len(r.Groups) == 0 {
 		if gained := gainedBy(c, sub, standIn[0]) &^ r.Parts; gained != 0 {
-			r.Parts, r.Stray, r.Untried = r.Parts|gained, r.Stray && gained&isolation == 0, true
+			r.Parts, r.Stray = r.Parts|gained, r.Stray && gained&isolation == 0
+			w.early[sub] = recentGain{gained | w.early[sub].parts, c.at}
 		}
+		added := protectionOf(c.after, sub, standIn...).active() &^ protectionOf(c.before, sub, standIn...).active()
+		r.Untried = r.Untried || added&^known.Parts != 0 // also by the end of an exemption
 		described := w.describe(c.after, standIn, r)
 		r.Policies, r.ModeFrom = described.Policies, described.ModeFrom
 	}
 
-	if isRepaired || r.Parts != known.Parts || r.ModeFrom != known.ModeFrom || !slices.Equal(r.Policies, known.Policies) {
+	hasSameSources := r.ModeFrom == known.ModeFrom && slices.Equal(r.Policies, known.Policies)
+	if isRepaired || r.Parts != known.Parts || r.Untried != known.Untried || !hasSameSources {
 		r.Missing = 0
 		w.raise(sub, r, c.at)
 	}
@@ -55,33 +60,54 @@ func gainedBy(c change, sub subject, x *identity.Workload) parts {
 	return gained
 }
 
-// unsettled has the parts that a running service has just gained by the end of an exemption. Its deletion may have begun with that.
-type unsettled struct {
+// recentGain has parts that a service has gained within settleTime. They may be only a step of its installation or deletion.
+type recentGain struct {
 	parts parts
 	at    time.Time
 }
 
-// noteUnsettled notes such a gain before the record of the service rises.
+// noteUnsettled notes what a running service gains by the end of an exemption, before its record rises.
 func (w *Watcher) noteUnsettled(c change, sub subject, workloads []*identity.Workload) {
 	if added := protectionOf(c.after, sub, workloads...).active() &^ w.records[sub].Parts; added != 0 {
 		added &^= protectionOf(c.before, sub, workloads...).active() | gainedBy(c, sub, workloads[0])
 		if added != 0 {
-			w.unsettled[sub] = unsettled{added | w.unsettled[sub].parts, c.at}
+			w.unsettled[sub] = recentGain{added | w.unsettled[sub].parts, c.at}
 		}
 	}
 }
 
 // dropUnsettled takes such a gain from the record of a service that has stopped, so that it can return with its exemption.
 func (w *Watcher) dropUnsettled(sub subject) {
-	if r, gain := w.records[sub], w.unsettled[sub]; r.Parts&gain.parts != 0 && len(r.Groups) == 0 {
-		r.Parts &^= gain.parts
+	if r, gain := w.records[sub], w.unsettled[sub]; r.Parts&gain.parts != 0 {
+		r.Parts, r.Groups, r.Untried = r.Parts&^gain.parts, slices.Clone(r.Groups), true
+		for i := range r.Groups {
+			r.Groups[i].Parts &^= gain.parts
+		}
 		w.put(sub, r)
 	}
 	delete(w.unsettled, sub)
 }
 
+// dropEarly takes from the record of a stopped service what it has just gained, if a change takes that again. An installation may
+// write the exemption of a service last.
+func (w *Watcher) dropEarly(c change, sub subject) {
+	gain := w.early[sub]
+	if c.at.Sub(gain.at) >= settleTime {
+		delete(w.early, sub)
+		return
+	}
+	r, standIn := w.records[sub], members{}.workloadsOf(c.after, sub)
+	if taken := gain.parts & r.lostBy(c.after, sub, standIn...); taken != 0 {
+		r.Parts &^= taken
+		w.put(sub, r)
+	}
+}
+
 // settleGains keeps the gains of the services that have outlasted them, and drops those of the stopped ones.
 func (w *Watcher) settleGains(running members) {
+	maps.DeleteFunc(w.early, func(sub subject, gain recentGain) bool {
+		return len(running[sub]) > 0 || w.checked.Sub(gain.at) >= settleTime
+	})
 	for sub, gain := range w.unsettled {
 		if len(running[sub]) == 0 {
 			w.dropUnsettled(sub)

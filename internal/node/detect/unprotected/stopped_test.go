@@ -174,6 +174,13 @@ func TestServiceReturnsWithItsExemption(t *testing.T) {
 			{"the pod goes first", func(r *rig) { r.end("shop/db"); exemption.remove(r); r.expect() }, nil},
 			{"the pod goes last", func(r *rig) { exemption.remove(r); r.pass(5 * time.Second); r.end("shop/db"); r.expect() }, nil},
 			{"it returns before a check", func(r *rig) { exemption.remove(r); r.pass(5 * time.Second); r.end("shop/db") }, nil},
+			{"the default deny returns before it", func(r *rig) {
+				r.end("shop/db")
+				r.object("shop/closed", "")
+				exemption.remove(r)
+				r.expect()
+				r.object("shop/closed", closeIn)
+			}, nil},
 			{"the pod stays", func(r *rig) { exemption.remove(r); r.pass(5 * time.Second) }, []string{"shop/db lost"}},
 			{"the pod has run without it", func(r *rig) { exemption.remove(r); r.expect(); r.end("shop/db") }, []string{"shop/db lost"}},
 		} {
@@ -192,6 +199,40 @@ func TestServiceReturnsWithItsExemption(t *testing.T) {
 				r.expect(tt.want...)
 			})
 		}
+	}
+}
+
+func TestEndOfAnExemptionIsUntried(t *testing.T) {
+	r := newRig(t, inKubernetes)
+	r.objects(map[string]string{"shop/closed": closeIn, "shop/out": closeOut, "shop/open": closeIn + ", ingress: [{}]"})
+	r.label("shop", enforce)
+	r.runBriefly()
+	r.object("shop/open", "")
+	r.expect()
+
+	r.label("shop", nil)
+	r.expect()
+	r.runBriefly()
+	r.expect(tryFirst)
+}
+
+func TestServiceWithACanaryReturnsWithItsExemption(t *testing.T) {
+	const wide = closeIn + ", ingress: [{}]"
+	r := newRig(t, inKubernetes)
+	r.objects(map[string]string{"shop/closed": closeIn, "shop/canary": "podSelector: {matchLabels: {track: canary}}, policyTypes: [Egress]"})
+	r.label("shop", enforce)
+	for range 2 {
+		r.object("shop/open", wide)
+		r.run("shop/db")
+		canary := *r.db()
+		canary.ID, canary.Name, canary.Addrs, canary.Labels = "shop/canary", "db-canary-1", nil, identity.Labels{"app": "db", "track": "canary"}
+		r.Index.Upsert(canary)
+		r.expect()
+
+		r.object("shop/open", "")
+		r.pass(5 * time.Second)
+		r.end("shop/db shop/canary")
+		r.expect()
 	}
 }
 

@@ -175,6 +175,7 @@ func (w *Watcher) follow(c change) {
 		isService, isStopped := sub.quarantine == "", len(running[sub]) == 0
 		if isStopped {
 			w.dropUnsettled(sub)
+			w.dropEarly(c, sub)
 		} else if isService {
 			w.noteUnsettled(c, sub, running[sub])
 		}
