@@ -50,8 +50,10 @@ type record struct {
 
 	labeling
 	grouping
+	Exempt exemption `json:"exempt,omitzero"`
 
-	// Untried is set during a loss if the policies may allow less than those that were last enforced.
+	// Untried is set during a loss, or while the service is stopped, if the policies may allow less than those that were last
+	// enforced for a workload.
 	Untried bool `json:"untried,omitempty"`
 
 	// Missing has the parts whose loss from the policies was reported. A command that lowers the mode afterwards, as

@@ -1,7 +1,6 @@
 package unprotected
 
 import (
-	"maps"
 	"slices"
 	"time"
 
@@ -30,12 +29,9 @@ func (w *Watcher) observeStopped(c change, sub subject) {
 	r := w.records[sub]
 	isLasting := !w.checked.IsZero() && c.after.Modes.Resolve(sub.Service).Source != state.FromResponse // see follow and observe
 	if isLasting && len(r.Groups) == 0 {
-		if gained := gainedBy(c, sub, standIn[0]) &^ r.Parts; gained != 0 {
-			r.Parts, r.Stray = r.Parts|gained, r.Stray && gained&isolation == 0
-			w.early[sub] = recentGain{gained | w.early[sub].parts, c.at}
-		}
-		added := protectionOf(c.after, sub, standIn...).active() &^ protectionOf(c.before, sub, standIn...).active()
-		r.Untried = r.Untried || added&^known.Parts != 0 // also by the end of an exemption
+		added := protectionOf(c.after, sub, standIn...).active() &^ protectionOf(c.before, sub, standIn...).active() &^ r.Parts
+		gained := added &^ r.Exempt.withheldIn(c.after, sub)
+		r.Parts, r.Stray, r.Untried = r.Parts|gained, r.Stray && gained&isolation == 0, r.Untried || added != 0
 		described := w.describe(c.after, standIn, r)
 		r.Policies, r.ModeFrom = described.Policies, described.ModeFrom
 	}
@@ -47,39 +43,57 @@ func (w *Watcher) observeStopped(c change, sub subject) {
 	}
 }
 
-// gainedBy returns the parts that a change gives to a stand-in. The end of an exemption gives none, because it is deleted with
-// its service, and returns with it.
-func gainedBy(c change, sub subject, x *identity.Workload) parts {
-	if isDecided(c.before, sub.Service) && c.after.Modes.Resolve(sub.Service).Source < state.FromAnnotation {
-		return 0
-	}
-	gained := protectionOf(c.after, sub, x).active() &^ protectionOf(c.before, sub, x).active()
-	if opened := openedBy(c.before.Policies.Set, x) &^ openedBy(c.after.Policies.Set, x); opened != 0 {
-		gained &^= opened | someRule
-	}
-	return gained
+// exemption is what has kept protection from the last workload of a service. It is deleted with the service and returns with it,
+// so a stopped service gains nothing by its absence.
+type exemption struct {
+	Opened  parts `json:"opened,omitempty"`  // by a wide rule
+	OwnMode bool  `json:"ownMode,omitempty"` // that blocks nothing
 }
 
-// recentGain has parts that a service has gained within settleTime. They may be only a step of its installation or deletion.
-type recentGain struct {
-	parts parts
-	at    time.Time
-}
-
-// noteUnsettled notes what a running service gains by the end of an exemption, before its record rises.
-func (w *Watcher) noteUnsettled(c change, sub subject, workloads []*identity.Workload) {
-	if added := protectionOf(c.after, sub, workloads...).active() &^ w.records[sub].Parts; added != 0 {
-		added &^= protectionOf(c.before, sub, workloads...).active() | gainedBy(c, sub, workloads[0])
-		if added != 0 {
-			w.unsettled[sub] = recentGain{added | w.unsettled[sub].parts, c.at}
+func exemptionOf(s *state.State, sub subject, workloads []*identity.Workload) exemption {
+	e := exemption{OwnMode: isDecided(s, sub.Service)}
+	for _, x := range workloads {
+		if opened := openedBy(s.Policies.Set, x); opened != 0 {
+			e.Opened |= opened | someRule
 		}
+	}
+	return e
+}
+
+// withheldIn returns the parts that the service would not have if the exemption returned. Another mode of its own replaces that.
+func (e exemption) withheldIn(s *state.State, sub subject) parts {
+	if e.OwnMode && s.Modes.Resolve(sub.Service).Source < state.FromAnnotation {
+		return ^quarantined
+	}
+	return e.Opened
+}
+
+// unsettled has the parts that a running service has just gained by the end of an exemption. Its deletion may have begun with that.
+type unsettled struct {
+	parts  parts
+	exempt exemption // before that
+	at     time.Time
+}
+
+// noteUnsettled notes such a gain before the record of the service rises.
+func (w *Watcher) noteUnsettled(c change, sub subject, workloads []*identity.Workload) {
+	gain, isKnown := w.unsettled[sub]
+	r := w.records[sub]
+	if !isKnown {
+		gain.exempt = r.Exempt
+	}
+	if gain.exempt == (exemption{}) {
+		return
+	}
+	if added := protectionOf(c.after, sub, workloads...).active() &^ r.Parts & gain.exempt.withheldIn(c.after, sub); added != 0 {
+		w.unsettled[sub] = unsettled{gain.parts | added, gain.exempt, c.at}
 	}
 }
 
 // dropUnsettled takes such a gain from the record of a service that has stopped, so that it can return with its exemption.
 func (w *Watcher) dropUnsettled(sub subject) {
 	if r, gain := w.records[sub], w.unsettled[sub]; r.Parts&gain.parts != 0 {
-		r.Parts, r.Groups, r.Untried = r.Parts&^gain.parts, slices.Clone(r.Groups), true
+		r.Parts, r.Groups, r.Exempt, r.Untried = r.Parts&^gain.parts, slices.Clone(r.Groups), gain.exempt, true
 		for i := range r.Groups {
 			r.Groups[i].Parts &^= gain.parts
 		}
@@ -88,26 +102,8 @@ func (w *Watcher) dropUnsettled(sub subject) {
 	delete(w.unsettled, sub)
 }
 
-// dropEarly takes from the record of a stopped service what it has just gained, if a change takes that again. An installation may
-// write the exemption of a service last.
-func (w *Watcher) dropEarly(c change, sub subject) {
-	gain := w.early[sub]
-	if c.at.Sub(gain.at) >= settleTime {
-		delete(w.early, sub)
-		return
-	}
-	r, standIn := w.records[sub], members{}.workloadsOf(c.after, sub)
-	if taken := gain.parts & r.lostBy(c.after, sub, standIn...); taken != 0 {
-		r.Parts &^= taken
-		w.put(sub, r)
-	}
-}
-
 // settleGains keeps the gains of the services that have outlasted them, and drops those of the stopped ones.
 func (w *Watcher) settleGains(running members) {
-	maps.DeleteFunc(w.early, func(sub subject, gain recentGain) bool {
-		return len(running[sub]) > 0 || w.checked.Sub(gain.at) >= settleTime
-	})
 	for sub, gain := range w.unsettled {
 		if len(running[sub]) == 0 {
 			w.dropUnsettled(sub)

@@ -180,6 +180,16 @@ func TestServiceReturnsWithItsExemption(t *testing.T) {
 				exemption.remove(r)
 				r.expect()
 				r.object("shop/closed", closeIn)
+				r.expect()
+			}, nil},
+			{"the pod goes last, and the default deny returns before it", func(r *rig) {
+				exemption.remove(r)
+				r.pass(5 * time.Second)
+				r.end("shop/db")
+				r.object("shop/closed", "")
+				r.expect()
+				r.object("shop/closed", closeIn)
+				r.expect()
 			}, nil},
 			{"the pod stays", func(r *rig) { exemption.remove(r); r.pass(5 * time.Second) }, []string{"shop/db lost"}},
 			{"the pod has run without it", func(r *rig) { exemption.remove(r); r.expect(); r.end("shop/db") }, []string{"shop/db lost"}},
@@ -200,6 +210,20 @@ func TestServiceReturnsWithItsExemption(t *testing.T) {
 			})
 		}
 	}
+}
+
+func TestStoppedJobGainsItsOwnModeAfterATrial(t *testing.T) {
+	r := newRig(t, inKubernetes)
+	r.object("shop/closed", closeIn)
+	r.labelByCommand(map[string]string{"db": "alert"})
+	r.runBriefly()
+	r.labelByCommand(map[string]string{"db": "enforce"})
+	r.expect()
+
+	r.object("shop/closed", "")
+	r.expect()
+	r.runBriefly()
+	r.expect("shop/db lost the isolation of ingress;")
 }
 
 func TestEndOfAnExemptionIsUntried(t *testing.T) {

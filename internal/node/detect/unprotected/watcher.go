@@ -74,9 +74,7 @@ type Watcher struct {
 
 	lastCause time.Time // of any lapse
 	recent    []change  // within sameCause; oldest first
-
-	unsettled map[subject]recentGain // of running services, by the end of an exemption
-	early     map[subject]recentGain // of stopped services
+	unsettled map[subject]unsettled
 
 	edits editTracker
 
@@ -128,7 +126,7 @@ type cause struct {
 // New creates the Watcher. Call Connect before using it.
 func New(e env.Env, desired *desired.State) *Watcher {
 	w := &Watcher{env: e, desired: desired, queued: make(chan struct{}, 1), lapses: map[subject]*lapse{}, sent: map[string]string{}}
-	w.unsettled, w.early = map[subject]recentGain{}, map[subject]recentGain{}
+	w.unsettled = map[subject]unsettled{}
 	shared := e.Ledger
 	if shared == nil {
 		w.private = ledger.New(e.Store, e.Hub, e.Log, e.Now)
@@ -310,7 +308,6 @@ func (w *Watcher) load(s *state.State) (watches bool) {
 			w.recent, w.edits = nil, editTracker{table: w.edits.table}
 			clear(w.lapses)
 			clear(w.unsettled)
-			clear(w.early)
 			clear(w.sent)
 			return false
 		}
