@@ -79,7 +79,7 @@ func (p *player) loseJob(args []string) {
 		return
 	}
 	own, _ := c.ownPolicy(job)
-	time.Sleep(newServiceDelay)
+	time.Sleep(unprotectedDelay) // no undo restores what the job has hardly run with
 
 	var isOpened bool
 	var alerts []lossAlert

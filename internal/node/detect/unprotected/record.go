@@ -50,7 +50,9 @@ type record struct {
 
 	labeling
 	grouping
-	Exempt exemption `json:"exempt,omitzero"`
+
+	// Unused has the parts that it has gained while it was stopped, or just before that.
+	Unused parts `json:"unused,omitempty"`
 
 	// Untried is set during a loss, or while the service is stopped, if the policies may allow less than those that were last
 	// enforced for a workload.

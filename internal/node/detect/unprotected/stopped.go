@@ -29,9 +29,9 @@ func (w *Watcher) observeStopped(c change, sub subject) {
 	r := w.records[sub]
 	isLasting := !w.checked.IsZero() && c.after.Modes.Resolve(sub.Service).Source != state.FromResponse // see follow and observe
 	if isLasting && len(r.Groups) == 0 {
-		added := protectionOf(c.after, sub, standIn...).active() &^ protectionOf(c.before, sub, standIn...).active() &^ r.Parts
-		gained := added &^ r.Exempt.withheldIn(c.after, sub)
-		r.Parts, r.Stray, r.Untried = r.Parts|gained, r.Stray && gained&isolation == 0, r.Untried || added != 0
+		gained := protectionOf(c.after, sub, standIn...).active() &^ protectionOf(c.before, sub, standIn...).active() &^ r.Parts
+		r.Parts, r.Stray = r.Parts|gained, r.Stray && gained&isolation == 0
+		r.Unused, r.Untried = r.Unused|gained, r.Untried || gained != 0
 		described := w.describe(c.after, standIn, r)
 		r.Policies, r.ModeFrom = described.Policies, described.ModeFrom
 	}
@@ -43,70 +43,59 @@ func (w *Watcher) observeStopped(c change, sub subject) {
 	}
 }
 
-// exemption is what has kept protection from the last workload of a service. It is deleted with the service and returns with it,
-// so a stopped service gains nothing by its absence.
-type exemption struct {
-	Opened  parts `json:"opened,omitempty"`  // by a wide rule
-	OwnMode bool  `json:"ownMode,omitempty"` // that blocks nothing
-}
-
-func exemptionOf(s *state.State, sub subject, workloads []*identity.Workload) exemption {
-	e := exemption{OwnMode: isDecided(s, sub.Service)}
-	for _, x := range workloads {
+// yieldToExemption takes from the record of a stopped service the unused parts that a wide rule or its own mode keeps from it. A
+// deletion may remove such an exemption first, and an installation may write it last.
+func (w *Watcher) yieldToExemption(s *state.State, sub subject) {
+	r := w.records[sub]
+	if r.Unused == 0 || r.Alert.Kind == kindLost { // the trial that the alert suggests lowers the mode too
+		return
+	}
+	var exempted parts
+	for _, x := range r.withStandIns(members{}.workloadsOf(s, sub)) {
 		if opened := openedBy(s.Policies.Set, x); opened != 0 {
-			e.Opened |= opened | someRule
+			exempted |= (opened | someRule) &^ partsBy(s.Policies.Set, x)
 		}
 	}
-	return e
-}
-
-// withheldIn returns the parts that the service would not have if the exemption returned. Another mode of its own replaces that.
-func (e exemption) withheldIn(s *state.State, sub subject) parts {
-	if e.OwnMode && s.Modes.Resolve(sub.Service).Source < state.FromAnnotation {
-		return ^quarantined
+	if isDecided(s, sub.Service) {
+		exempted = r.Unused
 	}
-	return e.Opened
+
+	if exempted &= r.Unused; exempted != 0 {
+		r.Parts, r.Unused, r.Groups = r.Parts&^exempted, r.Unused&^exempted, slices.Clone(r.Groups)
+		for i := range r.Groups {
+			r.Groups[i].Parts &^= exempted
+		}
+		w.put(sub, r)
+	}
 }
 
-// unsettled has the parts that a running service has just gained by the end of an exemption. Its deletion may have begun with that.
+// unsettled has the parts that a running service has just gained. They may be only the first step of its deletion.
 type unsettled struct {
-	parts  parts
-	exempt exemption // before that
-	at     time.Time
+	parts parts
+	at    time.Time
 }
 
 // noteUnsettled notes such a gain before the record of the service rises.
 func (w *Watcher) noteUnsettled(c change, sub subject, workloads []*identity.Workload) {
-	gain, isKnown := w.unsettled[sub]
-	r := w.records[sub]
-	if !isKnown {
-		gain.exempt = r.Exempt
-	}
-	if gain.exempt == (exemption{}) {
-		return
-	}
-	if added := protectionOf(c.after, sub, workloads...).active() &^ r.Parts & gain.exempt.withheldIn(c.after, sub); added != 0 {
-		w.unsettled[sub] = unsettled{gain.parts | added, gain.exempt, c.at}
+	if gained := protectionOf(c.after, sub, workloads...).active() &^ w.records[sub].Parts; gained != 0 {
+		w.unsettled[sub] = unsettled{w.unsettled[sub].parts | gained, c.at}
 	}
 }
 
-// dropUnsettled takes such a gain from the record of a service that has stopped, so that it can return with its exemption.
-func (w *Watcher) dropUnsettled(sub subject) {
+// markUnused records such a gain as unused, once its service has stopped.
+func (w *Watcher) markUnused(sub subject) {
 	if r, gain := w.records[sub], w.unsettled[sub]; r.Parts&gain.parts != 0 {
-		r.Parts, r.Groups, r.Exempt, r.Untried = r.Parts&^gain.parts, slices.Clone(r.Groups), gain.exempt, true
-		for i := range r.Groups {
-			r.Groups[i].Parts &^= gain.parts
-		}
+		r.Unused, r.Untried = r.Unused|r.Parts&gain.parts, true
 		w.put(sub, r)
 	}
 	delete(w.unsettled, sub)
 }
 
-// settleGains keeps the gains of the services that have outlasted them, and drops those of the stopped ones.
+// settleGains forgets the gains that their services have outlasted, and records those of the stopped ones as unused.
 func (w *Watcher) settleGains(running members) {
 	for sub, gain := range w.unsettled {
 		if len(running[sub]) == 0 {
-			w.dropUnsettled(sub)
+			w.markUnused(sub)
 		} else if w.checked.Sub(gain.at) >= settleTime {
 			delete(w.unsettled, sub)
 		}

@@ -226,6 +226,42 @@ func TestStoppedJobGainsItsOwnModeAfterATrial(t *testing.T) {
 	r.expect("shop/db lost the isolation of ingress;")
 }
 
+func TestStoppedJobGetsItsFirstExemption(t *testing.T) {
+	for name, exempt := range map[string]func(*rig){
+		"a wide rule": func(r *rig) { r.object("shop/open", closeIn+", ingress: [{}]") },
+		"a mode":      func(r *rig) { r.label("shop", map[string]string{"": "enforce", "db": "learn"}) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newRig(t, inKubernetes)
+			r.runBriefly()
+			r.object("shop/closed", closeIn)
+			r.label("shop", enforce)
+			exempt(r)
+			r.expect()
+			r.runBriefly()
+			r.expect()
+		})
+	}
+}
+
+func TestTrialOfAStoppedJobKeepsItsAlert(t *testing.T) {
+	r := newRig(t, inKubernetes)
+	r.runBriefly()
+	r.object("shop/closed", closeIn)
+	r.label("shop", enforce)
+	r.expect()
+	r.object("shop/closed", "")
+	r.expect()
+	r.runBriefly()
+	r.expect("bulkhead protect shop/db;")
+
+	r.labelByCommand(map[string]string{"": "enforce", "db": "alert"})
+	r.command("shop/db", closeIn)
+	r.expect("shop/db lost")
+	r.labelByCommand(map[string]string{"": "enforce", "db": "enforce"})
+	r.expect()
+}
+
 func TestEndOfAnExemptionIsUntried(t *testing.T) {
 	r := newRig(t, inKubernetes)
 	r.objects(map[string]string{"shop/closed": closeIn, "shop/out": closeOut, "shop/open": closeIn + ", ingress: [{}]"})

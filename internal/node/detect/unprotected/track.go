@@ -174,7 +174,8 @@ func (w *Watcher) follow(c change) {
 
 		isService, isStopped := sub.quarantine == "", len(running[sub]) == 0
 		if isStopped {
-			w.dropUnsettled(sub)
+			w.markUnused(sub)
+			w.yieldToExemption(c.after, sub)
 		} else if isService {
 			w.noteUnsettled(c, sub, running[sub])
 		}
@@ -279,7 +280,6 @@ func (w *Watcher) observe(s *state.State, running members, now time.Time) {
 
 	for _, sub := range fresh {
 		r := record{Since: now, Stray: allEnforced[scopeOf(s, sub)] && !w.isOpenElsewhere(s, sub)}
-		r.Exempt = exemptionOf(s, sub, running[sub])
 		w.put(sub, w.describe(s, running[sub], r.regrouped(s, sub, running[sub], now)))
 	}
 	for _, o := range s.Ordered.List() {
@@ -311,7 +311,7 @@ func (w *Watcher) isOpenElsewhere(s *state.State, sub subject) bool {
 func (w *Watcher) update(s *state.State, sub subject, workloads []*identity.Workload, now time.Time) {
 	r := w.describe(s, workloads, w.records[sub].regrouped(s, sub, workloads, now))
 	r.Stray = r.Stray && protectionOf(s, sub, workloads...).active()&isolation == 0
-	r.Exempt = exemptionOf(s, sub, workloads)
+	r.Unused = 0
 	w.raise(sub, r, now)
 }
 
@@ -343,7 +343,7 @@ func (w *Watcher) raise(sub subject, r record, now time.Time) {
 	}
 	isSame := r.Parts == old.Parts && r.ModeFrom == old.ModeFrom && r.Stray == old.Stray && r.Until.Equal(old.Until) &&
 		r.Missing == old.Missing && r.Untried == old.Untried && slices.Equal(r.Policies, old.Policies)
-	hasSameWorkloads := r.labeling.equal(old.labeling) && r.grouping.equal(old.grouping) && r.Exempt == old.Exempt
+	hasSameWorkloads := r.labeling.equal(old.labeling) && r.grouping.equal(old.grouping) && r.Unused == old.Unused
 	if !known || !isSame || recovers {
 		r.Since = now
 	} else if now.Before(old.Written.Add(renewEvery)) && hasSameWorkloads {
