@@ -51,7 +51,7 @@ type record struct {
 	labeling
 	grouping
 
-	// Unused has the parts that it has gained while it was stopped, or just before that.
+	// Unused has the parts that it has gained while it was stopped, or just before that, until a workload runs with them.
 	Unused parts `json:"unused,omitempty"`
 
 	// Untried is set during a loss, or while the service is stopped, if the policies may allow less than those that were last

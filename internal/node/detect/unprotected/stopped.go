@@ -43,21 +43,22 @@ func (w *Watcher) observeStopped(c change, sub subject) {
 	}
 }
 
-// yieldToExemption takes from the record of a stopped service the unused parts that a wide rule or its own mode keeps from it. A
-// deletion may remove such an exemption first, and an installation may write it last.
-func (w *Watcher) yieldToExemption(s *state.State, sub subject) {
+// yieldToExemption takes from the record of a service the unused parts that a wide rule or its own mode keeps from it. A deletion
+// may remove such an exemption first, and an installation may write it last.
+func (w *Watcher) yieldToExemption(s *state.State, sub subject, running members) {
 	r := w.records[sub]
 	if r.Unused == 0 || r.Alert.Kind == kindLost { // the trial that the alert suggests lowers the mode too
 		return
 	}
 	var exempted parts
-	for _, x := range r.withStandIns(members{}.workloadsOf(s, sub)) {
+	workloads := r.withStandIns(running.workloadsOf(s, sub))
+	for _, x := range workloads {
 		if opened := openedBy(s.Policies.Set, x); opened != 0 {
 			exempted |= (opened | someRule) &^ partsBy(s.Policies.Set, x)
 		}
 	}
 	if isDecided(s, sub.Service) {
-		exempted = r.Unused
+		exempted |= protectionOf(s, sub, workloads...).written // the rest was lost in another way
 	}
 
 	if exempted &= r.Unused; exempted != 0 {

@@ -262,6 +262,53 @@ func TestTrialOfAStoppedJobKeepsItsAlert(t *testing.T) {
 	r.expect()
 }
 
+func TestExemptionSelectsTheNextVersion(t *testing.T) {
+	r := newRig(t, inKubernetes)
+	r.object("shop/closed", closeIn)
+	r.label("shop", enforce)
+	for _, version := range []string{"v1", "v2"} {
+		r.object("shop/db", "podSelector: {matchLabels: {version: "+version+"}}, policyTypes: [Ingress], ingress: [{}]")
+		r.expect()
+		r.withoutAddress(func(x *identity.Workload) {
+			x.ID, x.Local, x.Source, x.Labels["version"] = "shop/db", true, identity.SourceCNI, version
+		})
+		r.expect()
+		r.end("shop/db")
+	}
+}
+
+func TestExemptionHidesNoOtherLoss(t *testing.T) {
+	for name, happen := range map[string]func(*rig){
+		"the job has used the rest": func(r *rig) {
+			r.runBriefly()
+			r.expect("lost the isolation of egress")
+			r.object("shop/out", closeOut)
+			r.expect()
+			r.object("shop/open", closeIn+", ingress: [{}]")
+		},
+		"its mode is lower for a while": func(r *rig) {
+			r.label("shop", map[string]string{"": "enforce", "db": "alert"})
+			r.expect()
+			r.label("shop", enforce)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newRig(t, inKubernetes)
+			r.runBriefly()
+			r.objects(map[string]string{"shop/closed": closeIn, "shop/out": closeOut})
+			r.label("shop", enforce)
+			r.expect()
+			r.object("shop/out", "")
+			r.expect()
+
+			happen(r)
+			r.expect()
+			r.runBriefly()
+			r.expect("shop/db lost")
+		})
+	}
+}
+
 func TestEndOfAnExemptionIsUntried(t *testing.T) {
 	r := newRig(t, inKubernetes)
 	r.objects(map[string]string{"shop/closed": closeIn, "shop/out": closeOut, "shop/open": closeIn + ", ingress: [{}]"})

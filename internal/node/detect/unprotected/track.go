@@ -175,7 +175,7 @@ func (w *Watcher) follow(c change) {
 		isService, isStopped := sub.quarantine == "", len(running[sub]) == 0
 		if isStopped {
 			w.markUnused(sub)
-			w.yieldToExemption(c.after, sub)
+			w.yieldToExemption(c.after, sub, running)
 		} else if isService {
 			w.noteUnsettled(c, sub, running[sub])
 		}
@@ -259,8 +259,13 @@ func (w *Watcher) observe(s *state.State, running members, now time.Time) {
 		if sub.quarantine != "" {
 			continue
 		}
+		w.yieldToExemption(s, sub, running) // it may select only the new workloads, or have been written while no daemon watched
 		r, known := w.records[sub]
 		active := protectionOf(s, sub, workloads...).active()
+		if r.Unused&active != 0 { // even if it lacks something else
+			r.Unused &^= active
+			w.put(sub, r)
+		}
 		if known && !r.Stray {
 			scope := scopeOf(s, sub)
 			others, exist := allEnforced[scope]
