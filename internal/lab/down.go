@@ -7,7 +7,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"time"
 
 	"golang.org/x/sys/unix"
 )
@@ -52,22 +51,7 @@ func remove(s *State) error {
 	for _, name := range names {
 		errs = append(errs, removeNamespace(name))
 	}
-	// A daemon that was killed while it wrote may leave a file behind the first sweep.
-	err := os.RemoveAll(s.Dir)
-	if err != nil {
-		time.Sleep(100 * time.Millisecond)
-		err = os.RemoveAll(s.Dir)
-	}
-	errs = append(errs, err)
-	if link := filepath.Join(root, s.Name); link != s.Dir {
-		if err := os.Remove(link); err != nil && !errors.Is(err, os.ErrNotExist) {
-			errs = append(errs, err)
-		}
-	}
-	if err := os.Remove(root); err != nil && !errors.Is(err, os.ErrNotExist) && !errors.Is(err, unix.ENOTEMPTY) {
-		errs = append(errs, err)
-	}
-	return errors.Join(errs...)
+	return errors.Join(append(errs, s.release(root))...)
 }
 
 // stopAll ends the recorded processes, then whatever else runs in the lab's namespaces, until

@@ -73,7 +73,10 @@ func Up(ctx context.Context, o Options) (*Lab, error) {
 	for _, n := range notes {
 		progress("note: %s", n)
 	}
-	if err := s.claim(); err != nil {
+	if err := s.check(); err != nil {
+		return nil, err
+	}
+	if err := s.claim(root); err != nil {
 		return nil, err
 	}
 	l := &Lab{State: s, agent: newAgentClient(s.Dir)}
@@ -195,35 +198,6 @@ func (s *State) check() error {
 	}
 	if _, err := exec.LookPath("nft"); err != nil {
 		return fmt.Errorf("nft: %w; install it with: apt-get install nftables", err)
-	}
-	return nil
-}
-
-// claim takes the lab's folder and writes its state there.
-func (s *State) claim() error {
-	if err := s.check(); err != nil {
-		return err
-	}
-	if err := os.MkdirAll(root, 0o755); err != nil {
-		return err
-	}
-	link := filepath.Join(root, s.Name)
-	if _, err := os.Lstat(link); err == nil {
-		return fmt.Errorf("lab %s: already up; take it down with: bulkhead-lab down --name %s", s.Name, s.Name)
-	}
-	if err := os.MkdirAll(filepath.Dir(s.Dir), 0o755); err != nil {
-		return err
-	}
-	if err := os.Mkdir(s.Dir, 0o755); err != nil {
-		return fmt.Errorf("lab %s: %w; a lab needs its own folder", s.Name, err)
-	}
-	if s.Dir != link {
-		if err := os.Symlink(s.Dir, link); err != nil {
-			return errors.Join(err, os.Remove(s.Dir))
-		}
-	}
-	if err := s.write(); err != nil {
-		return errors.Join(err, os.RemoveAll(s.Dir), os.RemoveAll(link))
 	}
 	return nil
 }
