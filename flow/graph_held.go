@@ -8,6 +8,7 @@ type shape struct {
 	clients, vips, names             int
 	more, early, allowed, unanswered bool
 	waived, requested                bool
+	atClient, atServer               bool // that end has reported an allowed connection
 }
 
 func (e *Edge) shape() shape {
@@ -21,6 +22,8 @@ func (e *Edge) shape() shape {
 		unanswered: e.Unanswered(),
 		waived:     e.waived(),
 		requested:  e.Requested(),
+		atClient:   e.AtClient.Allowed > 0,
+		atServer:   e.AtServer.Allowed > 0,
 	}
 }
 

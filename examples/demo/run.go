@@ -21,7 +21,6 @@ const (
 	learnAtMost  = 40 * time.Second // the rarest edge comes every 5 s, after its client is up
 	phaseTime    = 6 * time.Second  // of normal traffic per mode: every rare edge at least once
 	settled      = 31 * time.Second // after their start, what one workload alone does is looked at more closely
-	holdTime     = time.Minute      // limits the wait for a held call, which needs the report of the client's end
 	alertsTime   = 2 * time.Minute  // limits the wait for every kind of alert; a busy daemon first reads the whole scan
 
 	learning = 3 // the acts that end with the shop learned, from the first
@@ -192,7 +191,7 @@ func actIntrude(ctx context.Context, s *stage, t *teller) error {
 	if s.datapath == bpfpath.Socket {
 		return nil // every call goes to a pod's own address there, so this one does not stand out, and is not held
 	}
-	held, err := s.held(ctx, "default/"+attackerService, holdTime)
+	held, err := s.held(ctx, "default/"+attackerService)
 	if err != nil {
 		return err
 	}
@@ -209,7 +208,7 @@ func actIntrude(ctx context.Context, s *stage, t *teller) error {
 
 // actReview allows the one honest call that looks like an attack, and denies what the attacker did.
 func actReview(ctx context.Context, s *stage, t *teller) error {
-	attacks, err := s.held(ctx, "default/"+attackerService, 0)
+	attacks, err := s.held(ctx, "default/"+attackerService)
 	if err != nil {
 		return err
 	}
@@ -236,18 +235,19 @@ func actReview(ctx context.Context, s *stage, t *teller) error {
 	return nil
 }
 
-// held returns the calls of a service that are held for a decision. It waits up to a limit for the first one.
-func (s *stage) held(ctx context.Context, service string, limit time.Duration) ([]api.HeldEdge, error) {
-	for end := time.Now().Add(limit); ; {
+// held waits until calls of a service are held for a decision, 5 seconds at most, and returns them.
+func (s *stage) held(ctx context.Context, service string) ([]api.HeldEdge, error) {
+	for range 20 {
 		review, err := s.client.Review(ctx)
 		calls := slices.DeleteFunc(review.Held, func(e api.HeldEdge) bool { return e.Client != service })
-		if err != nil || len(calls) > 0 || !time.Now().Before(end) {
+		if err != nil || len(calls) > 0 {
 			return calls, err
 		}
 		if err := pause(ctx, 250*time.Millisecond); err != nil {
 			return nil, err
 		}
 	}
+	return nil, nil
 }
 
 // traffic lets the shop run for a while and notes whether any call failed.
