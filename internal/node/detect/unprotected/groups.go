@@ -167,11 +167,19 @@ func (r record) withGroups(g grouping) record {
 	return r
 }
 
+// withoutParts returns the record in which some parts are no longer expected of any pod.
+func (r record) withoutParts(taken parts) record {
+	r.Parts, r.Groups = r.Parts&^taken, slices.Clone(r.Groups)
+	for i := range r.Groups {
+		r.Groups[i].Parts &^= taken
+	}
+	return r
+}
+
 // without returns the record in which some parts are no longer expected of a pod, or of the pods that policies select alike.
 func (r record) without(x *identity.Workload, taken parts) record {
 	if len(r.Groups) == 0 {
-		r.Parts &^= taken
-		return r
+		return r.withoutParts(taken)
 	}
 	next := r.grouping
 	next.Groups = slices.Clone(r.Groups)

@@ -62,11 +62,8 @@ func (w *Watcher) yieldToExemption(s *state.State, sub subject, running members)
 	}
 
 	if exempted &= r.Unused; exempted != 0 {
-		r.Parts, r.Unused, r.Groups = r.Parts&^exempted, r.Unused&^exempted, slices.Clone(r.Groups)
-		for i := range r.Groups {
-			r.Groups[i].Parts &^= exempted
-		}
-		w.put(sub, r)
+		r.Unused &^= exempted
+		w.put(sub, r.withoutParts(exempted))
 	}
 }
 

@@ -115,7 +115,7 @@ func (w *Watcher) counts(s *state.State, x *identity.Workload) bool {
 	return state.Runs(x) && w.watches(s, x)
 }
 
-// watches reports whether this node judges a workload.
+// watches reports whether this node checks a workload.
 func (w *Watcher) watches(s *state.State, x *identity.Workload) bool {
 	_, isInKubernetes := s.View.Nodes[x.Node]
 	isWatched := s.View.IsHere(x) || w.owner == "" && isInKubernetes
@@ -348,10 +348,10 @@ func (w *Watcher) raise(sub subject, r record, now time.Time) {
 	}
 	isSame := r.Parts == old.Parts && r.ModeFrom == old.ModeFrom && r.Stray == old.Stray && r.Until.Equal(old.Until) &&
 		r.Missing == old.Missing && r.Untried == old.Untried && slices.Equal(r.Policies, old.Policies)
-	hasSameWorkloads := r.labeling.equal(old.labeling) && r.grouping.equal(old.grouping) && r.Unused == old.Unused
+	hasSameWorkloads := r.labeling.equal(old.labeling) && r.grouping.equal(old.grouping)
 	if !known || !isSame || recovers {
 		r.Since = now
-	} else if now.Before(old.Written.Add(renewEvery)) && hasSameWorkloads {
+	} else if now.Before(old.Written.Add(renewEvery)) && hasSameWorkloads && r.Unused == old.Unused {
 		return
 	}
 	w.put(sub, r)
