@@ -39,15 +39,14 @@ func cleanupMark(c config.Config) string { return filepath.Join(filepath.Dir(c.S
 // AwaitCleanup delays the first start on a node until a cleanup process is watching, because Kubernetes may already
 // be deleting the DaemonSet.
 func AwaitCleanup(c config.Config, ctx context.Context, log *slog.Logger) {
-	if c.Kubernetes == nil || c.Kubernetes.DaemonSet == "" {
+	startedBefore := exists(filepath.Join(c.StateDir, store.FileName))
+	if c.Kubernetes == nil || c.Kubernetes.DaemonSet == "" || startedBefore {
 		return
 	}
+
+	log.Info("waiting for bulkheadd cleanup to follow the DaemonSet", "daemonset", c.Kubernetes.DaemonSet, "limit", cleanupStart)
 	begin := time.Now()
-	for ctx.Err() == nil {
-		startedBefore := exists(filepath.Join(c.StateDir, store.FileName))
-		if startedBefore || exists(cleanupMark(c)) {
-			return
-		}
+	for ctx.Err() == nil && !exists(cleanupMark(c)) {
 		if time.Since(begin) > cleanupStart {
 			log.Warn("bulkheadd cleanup does not follow the DaemonSet: if that is deleted, this node keeps its rules; "+
 				"see the log of the holder's pod", "daemonset", c.Kubernetes.DaemonSet)

@@ -46,6 +46,9 @@ func TestAwaitCleanup(t *testing.T) {
 				if logged := strings.Contains(log.String(), "keeps its rules"); logged != (row.file == "") {
 					t.Errorf("log: %s", log.String())
 				}
+				if logged := strings.Contains(log.String(), "waiting for"); logged != (row.min > 0) {
+					t.Errorf("log after a wait of %v: %s", row.min, log.String())
+				}
 			})
 		})
 	}
