@@ -53,8 +53,10 @@ func (w *Watcher) yieldToExemption(s *state.State, sub subject, running members)
 	var exempted parts
 	workloads := r.withStandIns(running.workloadsOf(s, sub))
 	for _, x := range workloads {
-		if opened := openedBy(s.Policies.Set, x); opened != 0 {
-			exempted |= (opened | someRule) &^ partsBy(s.Policies.Set, x)
+		opened := openedBy(s.Policies.Set, x)
+		taken := r.Unused & (opened | someRule) &^ partsBy(s.Policies.Set, x)
+		if opened != 0 && taken != 0 && !w.sharesLoss(s, sub, x, running) {
+			exempted |= taken
 		}
 	}
 	if isDecided(s, sub.Service) {
@@ -65,6 +67,20 @@ func (w *Watcher) yieldToExemption(s *state.State, sub subject, running members)
 		r.Unused &^= exempted
 		w.put(sub, r.withoutParts(exempted))
 	}
+}
+
+// sharesLoss reports whether a wide rule of a workload has taken protection from another service. That is no exemption, and its
+// undo would restrict the workload too.
+func (w *Watcher) sharesLoss(s *state.State, sub subject, x *identity.Workload, running members) bool {
+	for other := range running {
+		if other == sub {
+			continue
+		}
+		if f := w.compare(s, other, running); f.lost != 0 && slices.ContainsFunc(s.Policies.Set.Applying(x), f.isOpenedBy) {
+			return true
+		}
+	}
+	return false
 }
 
 // unsettled has the parts that a running service has just gained. They may be only the first step of its deletion.

@@ -309,6 +309,20 @@ func TestExemptionHidesNoOtherLoss(t *testing.T) {
 	}
 }
 
+func TestSharedWideRuleIsNoExemption(t *testing.T) {
+	r := newRig(t, inKubernetes)
+	r.run("shop/web")
+	r.runBriefly()
+	r.object("shop/closed", closeIn)
+	r.label("shop", enforce)
+	r.expect()
+
+	r.object("shop/open", closeIn+", ingress: [{}]")
+	r.expect("shop/web lost", "bulkhead undo")
+	r.run("shop/db")
+	r.expect("shop/db, shop/web lost", "bulkhead protect shop/db shop/web;")
+}
+
 func TestEndOfAnExemptionIsUntried(t *testing.T) {
 	r := newRig(t, inKubernetes)
 	r.objects(map[string]string{"shop/closed": closeIn, "shop/out": closeOut, "shop/open": closeIn + ", ingress: [{}]"})
