@@ -59,7 +59,9 @@ func (w *Watcher) yieldToExemption(s *state.State, sub subject, running members)
 			exempted |= taken
 		}
 	}
-	if isDecided(s, sub.Service) {
+	if isDecided(s, sub.Service) && len(running[sub]) > 0 { // it would use none of them, whichever policies exist
+		exempted = r.Unused
+	} else if isDecided(s, sub.Service) {
 		exempted |= protectionOf(s, sub, workloads...).written // the rest was lost in another way
 	}
 

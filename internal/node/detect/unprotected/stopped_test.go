@@ -323,6 +323,21 @@ func TestSharedWideRuleIsNoExemption(t *testing.T) {
 	r.expect("shop/db, shop/web lost", "bulkhead protect shop/db shop/web;")
 }
 
+func TestExemptServiceReturnsWithoutItsPolicy(t *testing.T) {
+	exempt := map[string]string{"": "enforce", "db": "learn"}
+	r := newRig(t, inKubernetes)
+	r.object("shop/db", closeOut)
+	r.label("shop", exempt)
+	r.runBriefly()
+	r.label("shop", enforce)
+	r.object("shop/db", "")
+	r.expect()
+
+	r.label("shop", exempt)
+	r.run("shop/db")
+	r.expect()
+}
+
 func TestEndOfAnExemptionIsUntried(t *testing.T) {
 	r := newRig(t, inKubernetes)
 	r.objects(map[string]string{"shop/closed": closeIn, "shop/out": closeOut, "shop/open": closeIn + ", ingress: [{}]"})
