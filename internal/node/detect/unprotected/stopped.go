@@ -93,7 +93,8 @@ type unsettled struct {
 
 // noteUnsettled notes such a gain before the record of the service rises.
 func (w *Watcher) noteUnsettled(c change, sub subject, workloads []*identity.Workload) {
-	if gained := protectionOf(c.after, sub, workloads...).active() &^ w.records[sub].Parts; gained != 0 {
+	had := w.records[sub].Parts | protectionOf(c.before, sub, workloads...).active() // the record does not rise during a loss
+	if gained := protectionOf(c.after, sub, workloads...).active() &^ had; gained != 0 {
 		w.unsettled[sub] = unsettled{w.unsettled[sub].parts | gained, c.at}
 	}
 }

@@ -338,6 +338,26 @@ func TestExemptServiceReturnsWithoutItsPolicy(t *testing.T) {
 	r.expect()
 }
 
+func TestGainDuringALossIsUsed(t *testing.T) {
+	r := newRig(t, inKubernetes)
+	r.object("shop/out", closeOut)
+	r.label("shop", enforce)
+	r.run("shop/db")
+	r.expect()
+	r.object("shop/out", "")
+	r.expect("lost the isolation of egress")
+	r.object("shop/closed", closeIn)
+	r.expect("lost the isolation of egress")
+
+	r.object("shop/out", closeOut)
+	r.pass(5 * time.Second)
+	r.end("shop/db")
+	r.object("shop/open", closeIn+", ingress: [{}]")
+	r.expect()
+	r.runBriefly()
+	r.expect("shop/db lost the isolation of ingress")
+}
+
 func TestEndOfAnExemptionIsUntried(t *testing.T) {
 	r := newRig(t, inKubernetes)
 	r.objects(map[string]string{"shop/closed": closeIn, "shop/out": closeOut, "shop/open": closeIn + ", ingress: [{}]"})
