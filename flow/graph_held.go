@@ -27,7 +27,7 @@ func (e *Edge) shape() shape {
 	}
 }
 
-// News returns a counter that increases whenever the result of [Holds] may have changed.
+// News returns a counter that increases whenever an edge changes in a way that may make [Holds] hold it, or another one.
 func (g *Graph) News() uint64 {
 	g.mu.Lock()
 	defer g.mu.Unlock()

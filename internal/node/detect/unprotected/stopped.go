@@ -44,7 +44,7 @@ func (w *Watcher) observeStopped(c change, sub subject) {
 }
 
 // yieldToExemption takes from the record of a service the unused parts that a wide rule or its own mode keeps from it. A deletion
-// may remove such an exemption first, and an installation may write it last.
+// may remove such an exemption first, and an installation may write it after the other policies.
 func (w *Watcher) yieldToExemption(s *state.State, sub subject, running members) {
 	r := w.records[sub]
 	if r.Unused == 0 || r.Alert.Kind == kindLost { // the trial that the alert suggests lowers the mode too
@@ -59,10 +59,11 @@ func (w *Watcher) yieldToExemption(s *state.State, sub subject, running members)
 			exempted |= taken
 		}
 	}
-	if isDecided(s, sub.Service) && len(running[sub]) > 0 { // it would use none of them, whichever policies exist
-		exempted = r.Unused
-	} else if isDecided(s, sub.Service) {
+	if isDecided(s, sub.Service) {
 		exempted |= protectionOf(s, sub, workloads...).written // the rest was lost in another way
+		if len(running[sub]) > 0 {                             // it would use none of them, whichever policies exist
+			exempted = r.Unused
+		}
 	}
 
 	if exempted &= r.Unused; exempted != 0 {
@@ -71,14 +72,12 @@ func (w *Watcher) yieldToExemption(s *state.State, sub subject, running members)
 	}
 }
 
-// sharesLoss reports whether a wide rule of a workload has taken protection from another service. That is no exemption, and its
-// undo would restrict the workload too.
+// sharesLoss reports whether a wide rule of a workload has taken protection that another service has used. That is no exemption,
+// and its undo would restrict the workload too.
 func (w *Watcher) sharesLoss(s *state.State, sub subject, x *identity.Workload, running members) bool {
 	for other := range running {
-		if other == sub {
-			continue
-		}
-		if f := w.compare(s, other, running); f.lost != 0 && slices.ContainsFunc(s.Policies.Set.Applying(x), f.isOpenedBy) {
+		f := w.compare(s, other, running)
+		if other != sub && f.lost&^w.records[other].Unused != 0 && slices.ContainsFunc(s.Policies.Set.Applying(x), f.isOpenedBy) {
 			return true
 		}
 	}

@@ -277,6 +277,24 @@ func TestExemptionSelectsTheNextVersion(t *testing.T) {
 	}
 }
 
+func TestServicesShareAnExemption(t *testing.T) {
+	r := newRig(t, inKubernetes)
+	r.object("shop/closed", closeIn)
+	r.label("shop", enforce)
+	for _, version := range []string{"v1", "v2"} {
+		r.object("shop/open", "podSelector: {matchLabels: {version: "+version+"}}, policyTypes: [Ingress], ingress: [{}]")
+		r.expect()
+		for _, name := range []string{"db", "web"} {
+			r.withoutAddress(func(x *identity.Workload) {
+				x.ID, x.Name, x.Service.Name, x.Local, x.Source = "shop/"+name, name, name, true, identity.SourceCNI
+				x.Labels = identity.Labels{"app": name, "version": version}
+			})
+		}
+		r.expect()
+		r.end("shop/db shop/web")
+	}
+}
+
 func TestExemptionHidesNoOtherLoss(t *testing.T) {
 	for name, happen := range map[string]func(*rig){
 		"the job has used the rest": func(r *rig) {
