@@ -139,15 +139,19 @@ func (p *player) loseExemption(args []string) {
 		}
 		time.Sleep(checkDelay)
 
-		c.api.remove(wide)
-		p.settle()
-		p.stopPods(s, 0)
-		time.Sleep(checkDelay)
+		put, start := func() { c.api.put(wide) }, func() { must(p.startPod(s)) }
+		for _, install := range [][]func(){{put, start}, {start, put}} {
+			c.api.remove(wide)
+			p.settle()
+			p.stopPods(s, 0)
+			time.Sleep(checkDelay)
 
-		c.api.put(wide)
-		must(p.startPod(s))
-		time.Sleep(unprotectedDelay)
-		afterReturn = p.terminal.highLossAlerts()
+			for _, step := range install {
+				step()
+			}
+			time.Sleep(unprotectedDelay)
+			afterReturn = append(afterReturn, p.terminal.highLossAlerts()...)
+		}
 		c.api.remove(wide)
 	})
 	p.past[len(p.past)-1].diverged = true

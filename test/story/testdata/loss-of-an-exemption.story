@@ -1,4 +1,4 @@
-# A service that is deleted together with its wide rule raises no alert when both are installed again.
+# A service that is deleted together with its wide rule raises no alert when both are installed again, in either order.
 platform kubernetes
 deploy shop/web tier=front
 deploy shop/db tier=data

@@ -44,17 +44,17 @@ func (w *Watcher) observeStopped(c change, sub subject) {
 }
 
 // yieldToExemption takes from the record of a service the unused parts that a wide rule or its own mode keeps from it. A deletion
-// may remove such an exemption first, and an installation may write it after the other policies.
+// may remove such an exemption first, and an installation may write it last.
 func (w *Watcher) yieldToExemption(s *state.State, sub subject, running members) {
-	r := w.records[sub]
-	if r.Unused == 0 || r.Alert.Kind == kindLost { // the trial that the alert suggests lowers the mode too
+	r, unused := w.records[sub], w.unusedBy(sub)
+	if unused == 0 || r.Alert.Kind == kindLost { // the trial that the alert suggests lowers the mode too
 		return
 	}
 	var exempted parts
 	workloads := r.withStandIns(running.workloadsOf(s, sub))
 	for _, x := range workloads {
 		opened := openedBy(s.Policies.Set, x)
-		taken := r.Unused & (opened | someRule) &^ partsBy(s.Policies.Set, x)
+		taken := unused & (opened | someRule) &^ partsBy(s.Policies.Set, x)
 		if opened != 0 && taken != 0 && !w.sharesLoss(s, sub, x, running) {
 			exempted |= taken
 		}
@@ -62,11 +62,11 @@ func (w *Watcher) yieldToExemption(s *state.State, sub subject, running members)
 	if isDecided(s, sub.Service) {
 		exempted |= protectionOf(s, sub, workloads...).written // the rest was lost in another way
 		if len(running[sub]) > 0 {                             // it would use none of them, whichever policies exist
-			exempted = r.Unused
+			exempted = unused
 		}
 	}
 
-	if exempted &= r.Unused; exempted != 0 {
+	if exempted &= unused; exempted != 0 {
 		r.Unused &^= exempted
 		w.put(sub, r.withoutParts(exempted))
 	}
@@ -77,31 +77,52 @@ func (w *Watcher) yieldToExemption(s *state.State, sub subject, running members)
 func (w *Watcher) sharesLoss(s *state.State, sub subject, x *identity.Workload, running members) bool {
 	for other := range running {
 		f := w.compare(s, other, running)
-		if other != sub && f.lost&^w.records[other].Unused != 0 && slices.ContainsFunc(s.Policies.Set.Applying(x), f.isOpenedBy) {
+		if other != sub && f.lost&^w.unusedBy(other) != 0 && slices.ContainsFunc(s.Policies.Set.Applying(x), f.isOpenedBy) {
 			return true
 		}
 	}
 	return false
 }
 
-// unsettled has the parts that a running service has just gained. They may be only the first step of its deletion.
-type unsettled struct {
-	parts parts
-	at    time.Time
+// unusedBy returns the parts of a service that an exemption may take.
+func (w *Watcher) unusedBy(sub subject) parts {
+	r := w.records[sub]
+	return r.Unused | r.Parts&w.unsettled[sub].firstUsed
 }
 
-// noteUnsettled notes such a gain before the record of the service rises.
+// unsettled has the parts with which a service has only just begun to run.
+type unsettled struct {
+	gained    parts // by its old workloads, which may be only the first step of its deletion
+	firstUsed parts // by its new workloads, which may have preceded their exemption
+	at        time.Time
+}
+
+// noteFirstUse notes that some workloads run with unused parts. A node may still report a pod after its object is gone.
+func (w *Watcher) noteFirstUse(sub subject, used parts, workloads []*identity.Workload, now time.Time) {
+	u := w.unsettled[sub]
+	if slices.ContainsFunc(workloads, func(x *identity.Workload) bool { return x.Since.After(w.records[sub].Since) }) {
+		u.firstUsed |= used
+	} else {
+		u.gained |= used
+	}
+	u.at = now
+	w.unsettled[sub] = u
+}
+
+// noteUnsettled notes the gain of a running service before its record rises.
 func (w *Watcher) noteUnsettled(c change, sub subject, workloads []*identity.Workload) {
 	had := w.records[sub].Parts | protectionOf(c.before, sub, workloads...).active() // the record does not rise during a loss
 	if gained := protectionOf(c.after, sub, workloads...).active() &^ had; gained != 0 {
-		w.unsettled[sub] = unsettled{w.unsettled[sub].parts | gained, c.at}
+		u := w.unsettled[sub]
+		u.gained, u.at = u.gained|gained, c.at
+		w.unsettled[sub] = u
 	}
 }
 
 // markUnused records such a gain as unused, once its service has stopped.
 func (w *Watcher) markUnused(sub subject) {
-	if r, gain := w.records[sub], w.unsettled[sub]; r.Parts&gain.parts != 0 {
-		r.Unused, r.Untried = r.Unused|r.Parts&gain.parts, true
+	if r, gained := w.records[sub], w.unsettled[sub].gained; r.Parts&gained != 0 {
+		r.Unused, r.Untried = r.Unused|r.Parts&gained, true
 		w.put(sub, r)
 	}
 	delete(w.unsettled, sub)

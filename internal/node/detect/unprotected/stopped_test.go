@@ -212,6 +212,50 @@ func TestServiceReturnsWithItsExemption(t *testing.T) {
 	}
 }
 
+// The pods and the policies of an installation change at the same time, and reach the daemon in any order.
+func TestExemptionRacesWithItsPods(t *testing.T) {
+	const wide = "podSelector: {matchLabels: {app: db}}, policyTypes: [Ingress], ingress: [{}]"
+	exempt := func(r *rig) { r.object("shop/db", wide) }
+	start := func(r *rig) { r.run("shop/db") }
+	for _, tt := range []struct {
+		name    string
+		lingers time.Duration // how long the node still reports the old pod after its object is gone
+		first   func(*rig)
+		gap     time.Duration
+		second  func(*rig)
+		want    []string
+	}{
+		{"the old pod outlasts its object", 5 * time.Second, exempt, 0, start, nil},
+		{"the old pod keeps running", time.Minute, exempt, 0, start, []string{"shop/db lost"}},
+		{"the new pod precedes the rule", 0, start, 0, exempt, nil},
+		{"a check sees the new pod before the rule", 0, start, 5 * time.Second, exempt, nil},
+		{"the rule comes much later", 0, start, 25 * time.Second, exempt, []string{"shop/db lost"}},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			r := newRig(t, inKubernetes)
+			r.object("shop/closed", closeIn)
+			r.label("shop", enforce)
+			exempt(r)
+			start(r)
+			r.expect()
+
+			r.deleted = "shop"
+			r.object("shop/db", "")
+			r.expect()
+			r.deleted = ""
+			r.pending("other", "app") // the view changes, as it does when an object is removed
+			r.pass(tt.lingers)
+			r.end("shop/db")
+			r.expect()
+
+			tt.first(r)
+			r.pass(tt.gap)
+			tt.second(r)
+			r.expect(tt.want...)
+		})
+	}
+}
+
 func TestStoppedJobGainsItsOwnModeAfterATrial(t *testing.T) {
 	r := newRig(t, inKubernetes)
 	r.object("shop/closed", closeIn)

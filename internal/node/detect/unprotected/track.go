@@ -263,6 +263,7 @@ func (w *Watcher) observe(s *state.State, running members, now time.Time) {
 		r, known := w.records[sub]
 		active := protectionOf(s, sub, workloads...).active()
 		if r.Unused&active != 0 { // even if it lacks something else
+			w.noteFirstUse(sub, r.Unused&active, workloads, now)
 			r.Unused &^= active
 			w.put(sub, r)
 		}
