@@ -98,15 +98,36 @@ type unsettled struct {
 }
 
 // noteFirstUse notes that some workloads run with unused parts. A node may still report a pod after its object is gone.
-func (w *Watcher) noteFirstUse(sub subject, used parts, workloads []*identity.Workload, now time.Time) {
+func (w *Watcher) noteFirstUse(s *state.State, sub subject, used parts, now time.Time) {
 	u := w.unsettled[sub]
-	if slices.ContainsFunc(workloads, func(x *identity.Workload) bool { return x.Since.After(w.records[sub].Since) }) {
+	if _, hasNew := w.startedAround(s, sub, w.records[sub].Since); hasNew {
 		u.firstUsed |= used
 	} else {
 		u.gained |= used
 	}
 	u.at = now
 	w.unsettled[sub] = u
+}
+
+// startedAround reports whether a service runs workloads from before a time, and from after it. It reads the view, because
+// members omits replicas.
+func (w *Watcher) startedAround(s *state.State, sub subject, at time.Time) (before, after bool) {
+	for _, x := range s.View.In(sub.Namespace) {
+		if x.Service == sub.Service && w.counts(s, x) {
+			isNew := x.Since.After(at)
+			before, after = before || !isNew, after || isNew
+		}
+	}
+	return before, after
+}
+
+// noteReplacement treats a service as stopped if all workloads with a recent gain have ended. No check may have seen that.
+func (w *Watcher) noteReplacement(s *state.State, sub subject) {
+	if u := w.unsettled[sub]; u.gained != 0 {
+		if hasOld, _ := w.startedAround(s, sub, u.at); !hasOld {
+			w.markUnused(sub)
+		}
+	}
 }
 
 // noteUnsettled notes the gain of a running service before its record rises.

@@ -1,6 +1,7 @@
 package unprotected_test
 
 import (
+	"net/netip"
 	"slices"
 	"strings"
 	"testing"
@@ -205,7 +206,9 @@ func TestServiceReturnsWithItsExemption(t *testing.T) {
 				tt.uninstall(r)
 				exemption.add(r)
 				r.pass(5 * time.Second)
-				r.run("shop/db")
+				if tt.name != "the pod stays" {
+					r.run("shop/db")
+				}
 				r.expect(tt.want...)
 			})
 		}
@@ -251,6 +254,54 @@ func TestExemptionRacesWithItsPods(t *testing.T) {
 			tt.first(r)
 			r.pass(tt.gap)
 			tt.second(r)
+			r.expect(tt.want...)
+		})
+	}
+}
+
+func TestQuickReinstallation(t *testing.T) {
+	const wide = "podSelector: {matchLabels: {app: db}}, policyTypes: [Ingress], ingress: [{}]"
+	exempt := func(r *rig) { r.object("shop/db", wide) }
+	remove := func(r *rig) { r.object("shop/db", "") }
+	check := func(r *rig) { r.pass(5 * time.Second) }
+	endOld := func(r *rig) { r.end("shop/db") }
+	startNew := func(r *rig) {
+		r.withoutAddress(func(x *identity.Workload) {
+			x.Local, x.Source, x.Addrs = true, identity.SourceCNI, []netip.Addr{netip.MustParseAddr("10.1.0.1")}
+		})
+	}
+	linger := func(r *rig) { // the node reports the old pod after its object is gone
+		r.deleted = "shop"
+		remove(r)
+		r.expect()
+		r.deleted = ""
+		r.pending("other", "app")
+	}
+
+	type steps = []func(*rig)
+	for _, tt := range []struct {
+		name  string
+		steps steps
+		want  []string
+	}{
+		{"no check sees it stopped", steps{remove, check, endOld, startNew, exempt}, nil},
+		{"the rule returns while the old pod lingers", steps{linger, check, exempt, endOld, startNew}, nil},
+		{"the new pod follows the lingering one at once", steps{linger, check, endOld, startNew, exempt}, nil},
+		{"a check sees both pods", steps{linger, startNew, check, endOld, exempt}, nil},
+		{"the old pod stays beside the new one", steps{remove, check, startNew, exempt}, []string{"shop/db lost"}},
+		{"the old pod has run without it", steps{remove, func(r *rig) { r.expect() }, endOld, startNew, exempt}, []string{"shop/db lost"}},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			r := newRig(t, inKubernetes)
+			r.object("shop/closed", closeIn)
+			r.label("shop", enforce)
+			exempt(r)
+			r.run("shop/db")
+			r.expect()
+
+			for _, step := range tt.steps {
+				step(r)
+			}
 			r.expect(tt.want...)
 		})
 	}

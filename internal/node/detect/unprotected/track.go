@@ -259,11 +259,12 @@ func (w *Watcher) observe(s *state.State, running members, now time.Time) {
 		if sub.quarantine != "" {
 			continue
 		}
+		w.noteReplacement(s, sub)
 		w.yieldToExemption(s, sub, running) // it may select only the new workloads, or have been written while no daemon watched
 		r, known := w.records[sub]
 		active := protectionOf(s, sub, workloads...).active()
 		if r.Unused&active != 0 { // even if it lacks something else
-			w.noteFirstUse(sub, r.Unused&active, workloads, now)
+			w.noteFirstUse(s, sub, r.Unused&active, now)
 			r.Unused &^= active
 			w.put(sub, r)
 		}
