@@ -146,7 +146,11 @@ func (w *Watcher) markUnused(sub subject) {
 		r.Unused, r.Untried = r.Unused|r.Parts&gained, true
 		w.put(sub, r)
 	}
-	delete(w.unsettled, sub)
+	if u := w.unsettled[sub]; u.firstUsed != 0 { // the exemption may still follow
+		w.unsettled[sub] = unsettled{firstUsed: u.firstUsed, at: u.at}
+	} else {
+		delete(w.unsettled, sub)
+	}
 }
 
 // settleGains forgets the gains that their services have outlasted, and records those of the stopped ones as unused.
@@ -154,7 +158,8 @@ func (w *Watcher) settleGains(running members) {
 	for sub, gain := range w.unsettled {
 		if len(running[sub]) == 0 {
 			w.markUnused(sub)
-		} else if w.checked.Sub(gain.at) >= settleTime {
+		}
+		if w.checked.Sub(gain.at) >= settleTime {
 			delete(w.unsettled, sub)
 		}
 	}

@@ -288,6 +288,10 @@ func TestQuickReinstallation(t *testing.T) {
 		{"the rule returns while the old pod lingers", steps{linger, check, exempt, endOld, startNew}, nil},
 		{"the new pod follows the lingering one at once", steps{linger, check, endOld, startNew, exempt}, nil},
 		{"a check sees both pods", steps{linger, startNew, check, endOld, exempt}, nil},
+		{"the first new pod ends before the rule", steps{endOld, remove, check, (*rig).runBriefly, exempt, check, startNew}, nil},
+		{"it ends long before the rule", steps{
+			endOld, remove, check, (*rig).runBriefly, func(r *rig) { r.expect() }, exempt, check, startNew,
+		}, []string{"shop/db lost"}},
 		{"the old pod stays beside the new one", steps{remove, check, startNew, exempt}, []string{"shop/db lost"}},
 		{"the old pod has run without it", steps{remove, func(r *rig) { r.expect() }, endOld, startNew, exempt}, []string{"shop/db lost"}},
 	} {
