@@ -206,7 +206,7 @@ func TestServiceReturnsWithItsExemption(t *testing.T) {
 				tt.uninstall(r)
 				exemption.add(r)
 				r.pass(5 * time.Second)
-				if tt.name != "the pod stays" {
+				if r.db() == nil {
 					r.run("shop/db")
 				}
 				r.expect(tt.want...)
