@@ -108,7 +108,7 @@ func (w *Watcher) noteUnsettled(c change, sub subject, workloads []*identity.Wor
 	}
 }
 
-// markUnused records such a gain as unused, once its service has stopped.
+// markUnused records what the old workloads of a stopped service have only just gained as unused.
 func (w *Watcher) markUnused(sub subject) {
 	if r, gained := w.records[sub], w.unsettled[sub].gained; r.Parts&gained != 0 {
 		r.Unused, r.Untried = r.Unused|r.Parts&gained, true

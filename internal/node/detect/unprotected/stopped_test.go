@@ -219,51 +219,10 @@ func TestServiceReturnsWithItsExemption(t *testing.T) {
 func TestExemptionRacesWithItsPods(t *testing.T) {
 	const wide = "podSelector: {matchLabels: {app: db}}, policyTypes: [Ingress], ingress: [{}]"
 	exempt := func(r *rig) { r.object("shop/db", wide) }
-	start := func(r *rig) { r.run("shop/db") }
-	for _, tt := range []struct {
-		name    string
-		lingers time.Duration // how long the node still reports the old pod after its object is gone
-		first   func(*rig)
-		gap     time.Duration
-		second  func(*rig)
-		want    []string
-	}{
-		{"the old pod outlasts its object", 5 * time.Second, exempt, 0, start, nil},
-		{"the old pod keeps running", time.Minute, exempt, 0, start, []string{"shop/db lost"}},
-		{"the new pod precedes the rule", 0, start, 0, exempt, nil},
-		{"a check sees the new pod before the rule", 0, start, 5 * time.Second, exempt, nil},
-		{"the rule comes much later", 0, start, 25 * time.Second, exempt, []string{"shop/db lost"}},
-	} {
-		t.Run(tt.name, func(t *testing.T) {
-			r := newRig(t, inKubernetes)
-			r.object("shop/closed", closeIn)
-			r.label("shop", enforce)
-			exempt(r)
-			start(r)
-			r.expect()
-
-			r.deleted = "shop"
-			r.object("shop/db", "")
-			r.expect()
-			r.deleted = ""
-			r.pending("other", "app") // the view changes, as it does when an object is removed
-			r.pass(tt.lingers)
-			r.end("shop/db")
-			r.expect()
-
-			tt.first(r)
-			r.pass(tt.gap)
-			tt.second(r)
-			r.expect(tt.want...)
-		})
-	}
-}
-
-func TestQuickReinstallation(t *testing.T) {
-	const wide = "podSelector: {matchLabels: {app: db}}, policyTypes: [Ingress], ingress: [{}]"
-	exempt := func(r *rig) { r.object("shop/db", wide) }
 	remove := func(r *rig) { r.object("shop/db", "") }
-	check := func(r *rig) { r.pass(5 * time.Second) }
+	wait := func(d time.Duration) func(*rig) { return func(r *rig) { r.pass(d) } }
+	check := wait(5 * time.Second)
+	settle := func(r *rig) { r.expect() }
 	endOld := func(r *rig) { r.end("shop/db") }
 	startNew := func(r *rig) {
 		r.withoutAddress(func(x *identity.Workload) {
@@ -284,16 +243,21 @@ func TestQuickReinstallation(t *testing.T) {
 		steps steps
 		want  []string
 	}{
+		{"the old pod outlasts its object", steps{linger, check, endOld, settle, exempt, startNew}, nil},
+		{"the old pod keeps running", steps{linger, wait(time.Minute), endOld, settle, exempt, startNew}, []string{"shop/db lost"}},
+		{"the new pod precedes the rule", steps{linger, endOld, settle, startNew, exempt}, nil},
+		{"a check sees the new pod before the rule", steps{linger, endOld, settle, startNew, check, exempt}, nil},
+		{"the rule comes much later", steps{linger, endOld, settle, startNew, wait(25 * time.Second), exempt}, []string{"shop/db lost"}},
 		{"no check sees it stopped", steps{remove, check, endOld, startNew, exempt}, nil},
 		{"the rule returns while the old pod lingers", steps{linger, check, exempt, endOld, startNew}, nil},
 		{"the new pod follows the lingering one at once", steps{linger, check, endOld, startNew, exempt}, nil},
 		{"a check sees both pods", steps{linger, startNew, check, endOld, exempt}, nil},
 		{"the first new pod ends before the rule", steps{endOld, remove, check, (*rig).runBriefly, exempt, check, startNew}, nil},
 		{"it ends long before the rule", steps{
-			endOld, remove, check, (*rig).runBriefly, func(r *rig) { r.expect() }, exempt, check, startNew,
+			endOld, remove, check, (*rig).runBriefly, settle, exempt, check, startNew,
 		}, []string{"shop/db lost"}},
 		{"the old pod stays beside the new one", steps{remove, check, startNew, exempt}, []string{"shop/db lost"}},
-		{"the old pod has run without it", steps{remove, func(r *rig) { r.expect() }, endOld, startNew, exempt}, []string{"shop/db lost"}},
+		{"the old pod has run without it", steps{remove, settle, endOld, startNew, exempt}, []string{"shop/db lost"}},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			r := newRig(t, inKubernetes)
