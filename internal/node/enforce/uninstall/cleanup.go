@@ -39,8 +39,10 @@ func cleanupMark(c config.Config) string { return filepath.Join(filepath.Dir(c.S
 // AwaitCleanup delays the first start on a node until a cleanup process is watching, because Kubernetes may already
 // be deleting the DaemonSet.
 func AwaitCleanup(c config.Config, ctx context.Context, log *slog.Logger) {
-	startedBefore := exists(filepath.Join(c.StateDir, store.FileName))
-	if c.Kubernetes == nil || c.Kubernetes.DaemonSet == "" || startedBefore {
+	if c.Kubernetes == nil || c.Kubernetes.DaemonSet == "" {
+		return
+	}
+	if startedBefore := exists(filepath.Join(c.StateDir, store.FileName)); startedBefore || exists(cleanupMark(c)) {
 		return
 	}
 

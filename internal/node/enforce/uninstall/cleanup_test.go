@@ -22,6 +22,7 @@ func TestAwaitCleanup(t *testing.T) {
 	}{
 		{"nobody comes", "", 0, cleanupStart},
 		{"somebody comes", "run/cleanup", 2 * time.Second, 2 * time.Second},
+		{"somebody is there", "run/cleanup", 0, 0},
 		{"a node with state", "state/" + store.FileName, 0, 0},
 	} {
 		t.Run(row.what, func(t *testing.T) {
