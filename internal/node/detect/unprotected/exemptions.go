@@ -63,37 +63,42 @@ type unsettled struct {
 	gained    parts // by its old workloads, which may be only the first step of its deletion
 	firstUsed parts // by its new workloads, which may have preceded their exemption
 	at        time.Time
+	lastOld   time.Time // the start of the newest old workload; a newer one may be reported late, and precede at
 }
 
 // noteFirstUse notes that some workloads run with unused parts. A node may still report a pod after its object is gone.
 func (w *Watcher) noteFirstUse(s *state.State, sub subject, used parts, now time.Time) {
 	u := w.unsettled[sub]
-	if _, hasNew := w.startedAround(s, sub, w.records[sub].Since); hasNew {
+	if _, last := w.starts(s, sub); last.After(w.records[sub].Since) {
 		u.firstUsed |= used
 	} else {
-		u.gained |= used
+		u.gained, u.lastOld = u.gained|used, last
 	}
 	u.at = now
 	w.unsettled[sub] = u
 }
 
-// startedAround reports whether a service runs workloads from before a time, and from after it. It reads the view, because
-// members omits replicas.
-func (w *Watcher) startedAround(s *state.State, sub subject, at time.Time) (before, after bool) {
+// starts returns when the oldest and the newest workload of a running service started. It reads the view, because members omits
+// replicas.
+func (w *Watcher) starts(s *state.State, sub subject) (first, last time.Time) {
+	var all []time.Time
 	for _, x := range s.View.In(sub.Namespace) {
 		if x.Service == sub.Service && w.counts(s, x) {
-			isNew := x.Since.After(at)
-			before, after = before || !isNew, after || isNew
+			all = append(all, x.Since)
 		}
 	}
-	return before, after
+	if len(all) == 0 {
+		return first, last
+	}
+	return slices.MinFunc(all, time.Time.Compare), slices.MaxFunc(all, time.Time.Compare)
 }
 
 // noteReplacement treats a service as stopped if all workloads with a recent gain have ended. No check may have seen that.
 func (w *Watcher) noteReplacement(s *state.State, sub subject) {
 	if u := w.unsettled[sub]; u.gained != 0 {
-		if hasOld, _ := w.startedAround(s, sub, u.at); !hasOld {
+		if first, _ := w.starts(s, sub); first.After(u.lastOld) {
 			w.markUnused(sub)
+			w.unsettled[sub] = unsettled{firstUsed: u.firstUsed | u.gained, at: u.at}
 		}
 	}
 }
@@ -104,6 +109,7 @@ func (w *Watcher) noteUnsettled(c change, sub subject, workloads []*identity.Wor
 	if gained := protectionOf(c.after, sub, workloads...).active() &^ had; gained != 0 {
 		u := w.unsettled[sub]
 		u.gained, u.at = u.gained|gained, c.at
+		_, u.lastOld = w.starts(c.after, sub)
 		w.unsettled[sub] = u
 	}
 }

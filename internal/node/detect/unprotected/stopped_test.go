@@ -1,7 +1,6 @@
 package unprotected_test
 
 import (
-	"net/netip"
 	"slices"
 	"strings"
 	"testing"
@@ -217,18 +216,13 @@ func TestServiceReturnsWithItsExemption(t *testing.T) {
 
 // The pods and the policies of an installation change at the same time, and reach the daemon in any order.
 func TestExemptionRacesWithItsPods(t *testing.T) {
-	const wide = "podSelector: {matchLabels: {app: db}}, policyTypes: [Ingress], ingress: [{}]"
-	exempt := func(r *rig) { r.object("shop/db", wide) }
+	exempt := func(r *rig) { r.object("shop/db", dbExemption) }
 	remove := func(r *rig) { r.object("shop/db", "") }
 	wait := func(d time.Duration) func(*rig) { return func(r *rig) { r.pass(d) } }
 	check := wait(5 * time.Second)
 	settle := func(r *rig) { r.expect() }
 	endOld := func(r *rig) { r.end("shop/db") }
-	startNew := func(r *rig) {
-		r.withoutAddress(func(x *identity.Workload) {
-			x.Local, x.Source, x.Addrs = true, identity.SourceCNI, []netip.Addr{netip.MustParseAddr("10.1.0.1")}
-		})
-	}
+	startNew := func(r *rig) { r.podStarting().happen() }
 	linger := func(r *rig) { // the node reports the old pod after its object is gone
 		r.deleted = "shop"
 		remove(r)

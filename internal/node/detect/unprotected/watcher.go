@@ -87,8 +87,8 @@ type Hooks struct {
 	Alerts func(alert.Kind) []alert.Alert
 	// CloseAlert acknowledges an alert.
 	CloseAlert func(id string)
-	// Synced reports whether the objects of the Kubernetes API are current. It is called only if there is one, as are the
-	// following hooks.
+	// Synced reports whether the objects of the Kubernetes API are current, and Mirrored has returned for all their changes.
+	// It is called only if there is such an API, as are the following hooks.
 	Synced func() bool
 	// Terminating reports whether the pod of a workload is being deleted.
 	Terminating func(*identity.Workload) bool
@@ -231,12 +231,11 @@ func (w *Watcher) Run(ctx context.Context) error {
 
 // Check compares the current state with the records once, and raises and closes alerts.
 func (w *Watcher) Check(ctx context.Context) {
-	s, watches := w.followQueue()
+	s, isCurrent := w.followQueue()
 	w.forgetChanges(w.env.Now())
 	w.reads.expire(w.env.Now())
-	isCurrent := w.env.Config.Kubernetes == nil || w.hooks.Synced() && !s.View.Partial
 	isUnchanged := s == w.settled && w.edits.isCaughtUp && w.env.Now().Before(w.checked.Add(recheckEvery))
-	if !watches || !isCurrent || s.Emergency() || isUnchanged { // the switch has its own alert
+	if !isCurrent || s.Emergency() || isUnchanged { // the switch has its own alert
 		return
 	}
 
@@ -261,10 +260,12 @@ func (w *Watcher) Check(ctx context.Context) {
 	}
 }
 
-// followQueue applies the waiting changes to the records. It returns a state that includes no other change, and whether this
-// node watches any workloads.
-func (w *Watcher) followQueue() (s *state.State, watches bool) {
+// followQueue applies the waiting changes to the records. It returns the latest state. That is current if this node watches
+// any workloads, the objects of Kubernetes are synchronized, and the state includes no other change.
+func (w *Watcher) followQueue() (s *state.State, isCurrent bool) {
+	// A change of objects is in a snapshot before it is in the queue, so Synced must be read between the two.
 	s = w.desired.Snapshot()
+	isCurrent = w.env.Config.Kubernetes == nil || w.hooks.Synced() && !s.View.Partial
 	w.mu.Lock()
 	queue := w.queue
 	w.queue = nil
@@ -289,7 +290,7 @@ func (w *Watcher) followQueue() (s *state.State, watches bool) {
 		w.edits.store(last.Policies.Set, w.records, w.env.Now())
 		return w.followQueue()
 	}
-	return s, true
+	return s, isCurrent
 }
 
 // load decides which workloads this node watches, and reads their records unless it has them.

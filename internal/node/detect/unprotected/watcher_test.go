@@ -51,8 +51,12 @@ type rig struct {
 	earlier  []api.ObjectChange // before since
 	since    uint64             // of the object history
 	deleted  string             // the namespace whose pods are terminating
+	leaving  string             // the ID of one more such pod
 	others   []string           // the other members of the cluster
 	ledger   *ledger.Ledger     // nil without a cluster
+
+	applying  bool   // a change in the Kubernetes API is active, but the Watcher has not been told
+	meanwhile func() // if set, it runs before each read of applying or of the terminating pods
 
 	controllers []state.Controller
 	readError   error  // of the controllers
@@ -109,14 +113,28 @@ func (r *rig) start() {
 	}
 	r.watcher = unprotected.New(e, r.Desired)
 	r.watcher.Connect(unprotected.Hooks{
-		Alerts: func(alert.Kind) []alert.Alert { return r.alerts }, CloseAlert: r.ack, Synced: func() bool { return true },
+		Alerts: func(alert.Kind) []alert.Alert { return r.alerts }, CloseAlert: r.ack, Synced: r.synced,
 		Journal:      r.readJournal,
 		Controllers:  r.readControllers,
 		Changes:      r.allChanges,
 		WithManagers: r.withManagers,
-		Terminating:  func(w *identity.Workload) bool { return w.Namespace == r.deleted },
+		Terminating:  r.terminating,
 	})
 	r.watcher.Restore()
+}
+
+func (r *rig) synced() bool {
+	if r.meanwhile != nil {
+		r.meanwhile()
+	}
+	return !r.applying
+}
+
+func (r *rig) terminating(w *identity.Workload) bool {
+	if r.meanwhile != nil {
+		r.meanwhile()
+	}
+	return w.Namespace == r.deleted || w.ID == r.leaving
 }
 
 func (r *rig) readClock() time.Time {
@@ -238,6 +256,13 @@ func (r *rig) write(text string) {
 // mirror makes an edit of flux in the Kubernetes API. Edits at the same time are one change; these are numbered from 1.
 func (r *rig) mirror(edit func(*desired.Plan)) {
 	r.t.Helper()
+	r.beginMirror(edit)()
+}
+
+// beginMirror makes such an edit active, and returns the function that tells the Watcher.
+func (r *rig) beginMirror(edit func(*desired.Plan)) (finish func()) {
+	r.t.Helper()
+	r.applying = true
 	p, err := r.Desired.Mirror(edit)
 	r.check(err)
 	if len(r.changes) == 0 || !r.changes[0].Time.Equal(r.now) {
@@ -246,7 +271,8 @@ func (r *rig) mirror(edit func(*desired.Plan)) {
 	policies, modes := p.ObjectEdits()
 	c := &r.changes[0]
 	c.Policies, c.Modes = append(c.Policies, policies...), append(c.Modes, modes...)
-	r.watcher.Mirrored(p, api.RecordedChange{Number: c.Number, Who: "flux"})
+	recorded := api.RecordedChange{Number: c.Number, Who: "flux"}
+	return func() { r.watcher.Mirrored(p, recorded); r.applying = false }
 }
 
 // label sets the modes of a Namespace.
