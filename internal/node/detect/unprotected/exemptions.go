@@ -63,43 +63,46 @@ type unsettled struct {
 	gained    parts // by its old workloads, which may be only the first step of its deletion
 	firstUsed parts // by its new workloads, which may have preceded their exemption
 	at        time.Time
-	lastOld   time.Time // the start of the newest old workload; a newer one may be reported late, and precede at
+	old       []*identity.Workload // with the gain; a new one may have started before it too, if it was reported late
 }
 
 // noteFirstUse notes that some workloads run with unused parts. A node may still report a pod after its object is gone.
 func (w *Watcher) noteFirstUse(s *state.State, sub subject, used parts, now time.Time) {
-	u := w.unsettled[sub]
-	if _, last := w.starts(s, sub); last.After(w.records[sub].Since) {
+	u, replicas := w.unsettled[sub], w.replicasOf(s, sub)
+	isNew := func(x *identity.Workload) bool { return x.Since.After(w.records[sub].Since) }
+	if slices.ContainsFunc(replicas, isNew) {
 		u.firstUsed |= used
-	} else {
-		u.gained, u.lastOld = u.gained|used, last
+	} else if gained := used &^ u.firstUsed; gained != 0 { // otherwise each replacement of the pods would prolong the gain
+		u.gained, u.old = u.gained|gained, replicas
 	}
 	u.at = now
 	w.unsettled[sub] = u
 }
 
-// starts returns when the oldest and the newest workload of a running service started. It reads the view, because members omits
-// replicas.
-func (w *Watcher) starts(s *state.State, sub subject) (first, last time.Time) {
-	var all []time.Time
+// replicasOf returns all running workloads of a service, also those that members omits.
+func (w *Watcher) replicasOf(s *state.State, sub subject) (list []*identity.Workload) {
 	for _, x := range s.View.In(sub.Namespace) {
 		if x.Service == sub.Service && w.counts(s, x) {
-			all = append(all, x.Since)
+			list = append(list, x)
 		}
 	}
-	if len(all) == 0 {
-		return first, last
-	}
-	return slices.MinFunc(all, time.Time.Compare), slices.MaxFunc(all, time.Time.Compare)
+	return list
 }
 
 // noteReplacement treats a service as stopped if all workloads with a recent gain have ended. No check may have seen that.
 func (w *Watcher) noteReplacement(s *state.State, sub subject) {
-	if u := w.unsettled[sub]; u.gained != 0 {
-		if first, _ := w.starts(s, sub); first.After(u.lastOld) {
-			w.markUnused(sub)
-			w.unsettled[sub] = unsettled{firstUsed: u.firstUsed | u.gained, at: u.at}
-		}
+	u := w.unsettled[sub]
+	if u.gained == 0 {
+		return
+	}
+
+	// The ID of a pod depends on who reports it, and a StatefulSet uses its names again.
+	isOld := func(x *identity.Workload) bool {
+		return !x.Since.After(u.at) && slices.ContainsFunc(u.old, func(o *identity.Workload) bool { return o.Name == x.Name })
+	}
+	if replicas := w.replicasOf(s, sub); len(replicas) > 0 && !slices.ContainsFunc(replicas, isOld) {
+		w.markUnused(sub)
+		w.unsettled[sub] = unsettled{firstUsed: u.firstUsed | u.gained, at: u.at}
 	}
 }
 
@@ -109,7 +112,7 @@ func (w *Watcher) noteUnsettled(c change, sub subject, workloads []*identity.Wor
 	if gained := protectionOf(c.after, sub, workloads...).active() &^ had; gained != 0 {
 		u := w.unsettled[sub]
 		u.gained, u.at = u.gained|gained, c.at
-		_, u.lastOld = w.starts(c.after, sub)
+		u.old = w.replicasOf(c.after, sub)
 		w.unsettled[sub] = u
 	}
 }

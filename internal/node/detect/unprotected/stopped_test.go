@@ -1,6 +1,7 @@
 package unprotected_test
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -223,6 +224,19 @@ func TestExemptionRacesWithItsPods(t *testing.T) {
 	settle := func(r *rig) { r.expect() }
 	endOld := func(r *rig) { r.end("shop/db") }
 	startNew := func(r *rig) { r.podStarting().happen() }
+	restate := func(r *rig) { // another source reports a later start for the same pod
+		pod := *r.db()
+		pod.Since = pod.Since.Add(3 * time.Second)
+		r.Index.Upsert(pod)
+	}
+	churn := func(r *rig) { // each pod is reported only after a check that it preceded
+		for i := range 24 {
+			check(r)
+			pod := *r.db()
+			pod.Name, pod.Since = fmt.Sprint("db-", i), r.now.Add(-6*time.Second)
+			r.Index.Upsert(pod)
+		}
+	}
 	linger := func(r *rig) { // the node reports the old pod after its object is gone
 		r.deleted = "shop"
 		remove(r)
@@ -251,6 +265,8 @@ func TestExemptionRacesWithItsPods(t *testing.T) {
 			endOld, remove, check, (*rig).runBriefly, settle, exempt, check, startNew,
 		}, []string{"shop/db lost"}},
 		{"the old pod stays beside the new one", steps{remove, check, startNew, exempt}, []string{"shop/db lost"}},
+		{"the start of the old pod is corrected", steps{remove, check, restate, check, exempt}, []string{"shop/db lost"}},
+		{"pods replace each other for minutes", steps{remove, churn, check, exempt}, []string{"shop/db lost"}},
 		{"the old pod has run without it", steps{remove, settle, endOld, startNew, exempt}, []string{"shop/db lost"}},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
