@@ -96,13 +96,22 @@ func (w *Watcher) noteReplacement(s *state.State, sub subject) {
 		return
 	}
 
-	// The ID of a pod depends on who reports it, and a StatefulSet uses its names again.
+	// The ID of a pod depends on who reports it, a container can be renamed, and a StatefulSet uses its names again.
+	precedes := func(x *identity.Workload) bool { return !x.Since.After(u.at) }
 	isOld := func(x *identity.Workload) bool {
-		return !x.Since.After(u.at) && slices.ContainsFunc(u.old, func(o *identity.Workload) bool { return o.Name == x.Name })
+		return precedes(x) && slices.ContainsFunc(u.old, func(o *identity.Workload) bool { return o.Name == x.Name || o.ID == x.ID })
 	}
-	if replicas := w.replicasOf(s, sub); len(replicas) > 0 && !slices.ContainsFunc(replicas, isOld) {
+	replicas := w.replicasOf(s, sub)
+	if len(replicas) == 0 || slices.ContainsFunc(replicas, isOld) {
+		return
+	}
+
+	if !slices.ContainsFunc(replicas, precedes) {
 		w.markUnused(sub)
 		w.unsettled[sub] = unsettled{firstUsed: u.firstUsed | u.gained, at: u.at}
+	} else if w.env.Now().Sub(u.at) < settleTime { // one that was reported late may be new, or end with the old ones
+		u.firstUsed |= u.gained
+		w.unsettled[sub] = u
 	}
 }
 

@@ -1,7 +1,6 @@
 package unprotected_test
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -229,14 +228,13 @@ func TestExemptionRacesWithItsPods(t *testing.T) {
 		pod.Since = pod.Since.Add(3 * time.Second)
 		r.Index.Upsert(pod)
 	}
-	churn := func(r *rig) { // each pod is reported only after a check that it preceded
-		for i := range 24 {
-			check(r)
-			pod := *r.db()
-			pod.Name, pod.Since = fmt.Sprint("db-", i), r.now.Add(-6*time.Second)
-			r.Index.Upsert(pod)
-		}
+	reportLate := func(r *rig) { // a pod has replaced the others before the last check, but is reported only now
+		pod := *r.Index.View().In("shop")[0]
+		r.end(pod.ID)
+		pod.ID, pod.Name, pod.Since = pod.ID+"x", pod.Name+"x", r.now.Add(-6*time.Second)
+		r.Index.Upsert(pod)
 	}
+	endLate := func(r *rig) { r.end("shop/dbx") }
 	linger := func(r *rig) { // the node reports the old pod after its object is gone
 		r.deleted = "shop"
 		remove(r)
@@ -266,7 +264,12 @@ func TestExemptionRacesWithItsPods(t *testing.T) {
 		}, []string{"shop/db lost"}},
 		{"the old pod stays beside the new one", steps{remove, check, startNew, exempt}, []string{"shop/db lost"}},
 		{"the start of the old pod is corrected", steps{remove, check, restate, check, exempt}, []string{"shop/db lost"}},
-		{"pods replace each other for minutes", steps{remove, churn, check, exempt}, []string{"shop/db lost"}},
+		{"the new pod is reported late", steps{remove, check, reportLate, check, exempt}, nil},
+		{"an old pod is reported late", steps{remove, check, reportLate, check, endLate, settle, exempt, startNew}, nil},
+		{"it keeps running", steps{remove, check, wait(5 * time.Second), reportLate, wait(25 * time.Second), exempt}, []string{"shop/db lost"}},
+		{"pods replace each other for minutes", slices.Concat(
+			steps{remove}, slices.Repeat(steps{check, reportLate}, 24), steps{check, exempt},
+		), []string{"shop/db lost"}},
 		{"the old pod has run without it", steps{remove, settle, endOld, startNew, exempt}, []string{"shop/db lost"}},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
