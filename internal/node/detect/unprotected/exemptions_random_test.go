@@ -28,8 +28,8 @@ func (r *rig) rewriting(others ...event) event {
 	write := func(spec string) func() {
 		return func() { finish = r.beginMirror(func(p *desired.Plan) { r.planObject(p, "shop/db", spec) }) }
 	}
-	tell := func(next ...event) []event { return []event{{"the watcher is told", func() { finish() }, next}} }
-	return event{"the rule is deleted", write(""), tell(append(others, event{"the rule returns", write(dbExemption), tell()})...)}
+	queued := func(next ...event) []event { return []event{{"the change is queued", func() { finish() }, next}} }
+	return event{"the rule is deleted", write(""), queued(append(others, event{"the rule returns", write(dbExemption), queued()})...)}
 }
 
 // podEnding returns the events with which the pod of shop/db is deleted. Its node may report the end after the API server.
@@ -71,7 +71,8 @@ func (r *rig) interleave(random *rand.Rand, due ...event) {
 	}
 }
 
-// The order of the events of a quick reinstallation does not matter. Only a pod that outlasts them has lost something.
+// A quick reinstallation raises no alert in any order in which the new pod starts after the deletion of the rule is queued.
+// If the old pod keeps running, it has lost its protection.
 func TestReinstallationInAnyOrder(t *testing.T) {
 	seed := testseed.Get(t)
 	for run := range uint64(500) {

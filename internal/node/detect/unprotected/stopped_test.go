@@ -160,10 +160,9 @@ func TestRepairDoesNotTryTheRulesOfAStoppedJob(t *testing.T) {
 }
 
 func TestServiceReturnsWithItsExemption(t *testing.T) {
-	const wide = "podSelector: {matchLabels: {app: db}}, policyTypes: [Ingress], ingress: [{}]"
 	exempt := map[string]string{"": "enforce", "db": "learn"}
 	for name, exemption := range map[string]struct{ add, remove func(*rig) }{
-		"a wide rule": {func(r *rig) { r.object("shop/db", wide) }, func(r *rig) { r.object("shop/db", "") }},
+		"a wide rule": {func(r *rig) { r.object("shop/db", dbExemption) }, func(r *rig) { r.object("shop/db", "") }},
 		"a mode":      {func(r *rig) { r.label("shop", exempt) }, func(r *rig) { r.label("shop", enforce) }},
 	} {
 		for _, tt := range []struct {

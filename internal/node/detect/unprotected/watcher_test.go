@@ -55,7 +55,7 @@ type rig struct {
 	others   []string           // the other members of the cluster
 	ledger   *ledger.Ledger     // nil without a cluster
 
-	applying  bool   // a change in the Kubernetes API is active, but the Watcher has not been told
+	applying  bool   // a change in the Kubernetes API is active, but not yet queued
 	meanwhile func() // if set, it runs before each read of applying or of the terminating pods
 
 	controllers []state.Controller
@@ -259,7 +259,7 @@ func (r *rig) mirror(edit func(*desired.Plan)) {
 	r.beginMirror(edit)()
 }
 
-// beginMirror makes such an edit active, and returns the function that tells the Watcher.
+// beginMirror makes such an edit active, and returns the function that queues it for the Watcher.
 func (r *rig) beginMirror(edit func(*desired.Plan)) (finish func()) {
 	r.t.Helper()
 	r.applying = true
