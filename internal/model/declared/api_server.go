@@ -37,7 +37,11 @@ func AddAPIServer(unseen []Dependency, edges []flow.Edge, v *identity.View, hook
 			if !isHook && len(fromOwnNode) == 0 {
 				continue
 			}
-			for _, k := range targets(v, s, p, apiServer) {
+			selected := v.Behind(s.Namespace, s.Name)
+			if isHook && len(selected) == 0 {
+				selected = awaited(v, s)
+			}
+			for _, k := range targetsAmong(selected, v, s, p, apiServer) {
 				port := serverPort(k)
 				if isHook {
 					out = slices.DeleteFunc(out, func(d Dependency) bool { return d.Key == port }) // its client is known after all
@@ -46,6 +50,28 @@ func AddAPIServer(unseen []Dependency, edges []flow.Edge, v *identity.View, hook
 					add(k, "its only client was the node that runs the API server, and only that node's own pods admit it without a rule")
 				}
 			}
+		}
+	}
+	return out
+}
+
+// awaited returns the pods that a Service will select once they have started, or else stand-ins for the services that it last
+// selected. A policy that is written while a webhook moves to another node must admit the API server too.
+func awaited(v *identity.View, s *identity.KubeService) (out []*identity.Workload) {
+	for _, w := range v.In(s.Namespace) {
+		if s.Selects(w) {
+			out = append(out, w)
+		}
+	}
+	if len(out) > 0 {
+		return out
+	}
+	for _, r := range v.AllRemembered() {
+		if r.Namespace != s.Namespace {
+			continue
+		}
+		if w := v.StandIn(r.Service()); w != nil && s.Selects(w) { // nil if it has just been forgotten
+			out = append(out, w)
 		}
 	}
 	return out

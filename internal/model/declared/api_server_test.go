@@ -10,6 +10,46 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/identity"
 )
 
+// A webhook whose pod moves to another node is still called.
+func TestWebhookBetweenTwoPods(t *testing.T) {
+	hook, other := identity.Service{Namespace: "shop", Name: "hook"}, identity.Service{Namespace: "shop", Name: "other"}
+	for _, tt := range []struct {
+		name    string
+		port    identity.ServicePort
+		pending bool
+	}{
+		{"no pod exists", identity.ServicePort{Port: 443, Target: 9443}, false},
+		{"the next pod is pending", identity.ServicePort{Port: 443, TargetName: "https"}, true},
+	} {
+		ix := identity.NewIndex("worker")
+		ix.SetServices([]identity.KubeService{
+			{Namespace: "shop", Name: "hook", Selector: identity.Labels{"app": "hook"}, Ports: []identity.ServicePort{tt.port}},
+		})
+		pod := func(s identity.Service, id string, addrs ...netip.Addr) {
+			ix.Upsert(identity.Workload{ID: id, Namespace: s.Namespace, Name: id, Service: s, Labels: identity.Labels{"app": s.Name},
+				Addrs: addrs, Ports: []identity.ContainerPort{{Name: "https", Protocol: identity.TCP, Port: 9443}}, Source: identity.SourceKube})
+		}
+		for _, s := range []identity.Service{hook, other, {Namespace: "billing", Name: "hook"}} {
+			pod(s, "old", netip.MustParseAddr("10.1.0.2"))
+			ix.Withdraw("old", identity.SourceKube)
+		}
+		if tt.pending {
+			pod(hook, "new")
+		}
+
+		edges := []flow.Edge{{Key: flow.Key{Client: podEnd(other), Server: podEnd(hook), Protocol: identity.TCP, Port: 80}, AtServer: flow.Tally{Allowed: 1}}}
+		got := AddAPIServer(nil, edges, ix.View(), []Reference{{Service: hook, Port: 443}})
+		want := flow.Key{Client: apiServer, Server: podEnd(hook), Protocol: identity.TCP, Port: 9443}
+		if len(got) != 1 || got[0].Key != want {
+			t.Errorf("%s: got %v, want only %v", tt.name, got, want)
+		}
+		p, err := flow.Propose(flow.Suggest(WithInferred(edges, got), ix.View(), flow.Options{}))
+		if err != nil || !strings.Contains(p.YAML, "apiServer: true") {
+			t.Errorf("%s: got %v and\n%s\nwant a rule for the API server", tt.name, err, p.YAML)
+		}
+	}
+}
+
 // TestAddAPIServer verifies that the policy of a webhook admits the API server wherever its pod ran.
 func TestAddAPIServer(t *testing.T) {
 	addr := netip.MustParseAddr

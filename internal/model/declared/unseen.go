@@ -107,14 +107,20 @@ func usage(edges []flow.Edge) (used, decided map[flow.Key]bool) {
 }
 
 // targets returns the edges that a call to a Service's port would make, sorted. DNS needs no rule, and is omitted.
-func targets(v *identity.View, s *identity.KubeService, p identity.ServicePort, client flow.End) (out []flow.Key) {
+func targets(v *identity.View, s *identity.KubeService, p identity.ServicePort, client flow.End) []flow.Key {
+	return targetsAmong(v.Behind(s.Namespace, s.Name), v, s, p, client)
+}
+
+// targetsAmong is like targets for a Service that selects the given workloads.
+func targetsAmong(selected []*identity.Workload, v *identity.View, s *identity.KubeService, p identity.ServicePort,
+	client flow.End) (out []flow.Key) {
 	protocol := cmp.Or(p.Protocol, identity.TCP)
 	add := func(w *identity.Workload, port uint16) {
 		if w != nil && !w.HostNetwork && port != 0 && p.Port != identity.DNSPort {
 			out = append(out, flow.Key{Client: client, Server: podEnd(w.Service), Protocol: protocol, Port: port})
 		}
 	}
-	for _, w := range v.Behind(s.Namespace, s.Name) {
+	for _, w := range selected {
 		if p.TargetName != "" {
 			add(w, w.PortNamed(p.TargetName, protocol))
 		} else if len(s.Selector) > 0 {
