@@ -9,7 +9,6 @@ import (
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/detect/alerting"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/desired"
@@ -62,9 +61,10 @@ type Publisher struct {
 	loaded  time.Time
 	last    comparison
 
-	survey   *observe.Evidence // without view and edges
+	survey   *observe.Survey
 	surveyed time.Time
-	extent   extent // before that survey
+	extent   extent                    // before that survey
+	running  map[identity.Service]bool // likewise
 	counted  edgeCount
 	lookedUp map[string][]string
 }
@@ -76,10 +76,10 @@ type edgeCount struct {
 	edges   int
 }
 
-// extent is the size of the cluster and a hash of its routes. A change of it makes a survey due sooner.
+// extent is the size of the cluster and a hash of its routes and webhooks. A change of it makes a survey due sooner.
 type extent struct {
-	edges, services, absentNodes int
-	routes                       [sha256.Size]byte
+	edges, absentNodes int
+	objects            [sha256.Size]byte
 }
 
 // New creates the Publisher.
@@ -153,7 +153,7 @@ func (p *Publisher) newHeartbeat(absent []string) servicegraph.Heartbeat {
 // compareAndWrite writes the changed objects, and adds the namespaces that still wait to the heartbeat. It returns the
 // first error.
 func (p *Publisher) compareAndWrite(ctx context.Context, in inputs, heartbeat *servicegraph.Heartbeat) (writeErr error) {
-	s := p.newSnapshot(p.evidence())
+	s := p.newSnapshot(p.Observer.EvidenceAfter(*p.survey))
 	changes, deferred := p.changes(s)
 	interval := min(max(minInterval, idleFactor*p.Now().Sub(heartbeat.At)), maxInterval)
 	p.last = comparison{inputs: in, at: heartbeat.At, interval: interval, finished: true, deferred: deferred}
@@ -182,23 +182,28 @@ func (p *Publisher) updateSurvey(ctx context.Context, absent int) {
 		return
 	}
 
-	// Routes are not watched, so they are polled. A team sees those that could not be read as unknown.
+	// Routes and webhooks are not watched, so they are polled. A team sees routes that could not be read as unknown.
 	routes, _ := p.Inventory.Routes(ctx)
-	current := extent{
-		edges:       p.countEdges(),
-		services:    len(p.Index.Services()),
-		absentNodes: absent,
-		routes:      digestOf(routes).sum,
+	webhooks, _ := p.Inventory.Webhooks(ctx)
+	current := extent{edges: p.countEdges(), absentNodes: absent, objects: digestOf([]any{routes, webhooks}).sum}
+
+	// Only a running workload tells what it declares and listens on.
+	running, started := map[identity.Service]bool{}, false
+	for _, w := range p.Index.View().Workloads {
+		if runs(w) {
+			running[w.Service] = true
+			started = started || !p.running[w.Service]
+		}
 	}
-	if p.survey != nil && age < surveyEvery && current == p.extent && len(p.survey.Gaps)+len(p.survey.Absences) == 0 {
+	changed := started || current != p.extent
+	if p.survey != nil && age < surveyEvery && !changed && len(p.survey.Gaps)+len(p.survey.Absences) == 0 {
 		return
 	}
 
-	p.survey = p.Observer.Evidence(ctx)
-	p.survey.View = nil
-	p.survey.Edges = nil
+	p.survey = new(p.Observer.Evidence(ctx).Survey) // a copy, which does not keep the edges
 	p.surveyed = p.Now()
 	p.extent = current
+	p.running = running
 }
 
 // countEdges returns the number of edges. It copies them only if they or the workloads have changed.
@@ -208,14 +213,4 @@ func (p *Publisher) countEdges() int {
 		p.counted = edgeCount{version, view, len(p.Observer.Edges())}
 	}
 	return p.counted.edges
-}
-
-// evidence combines the last survey with the current edges and workloads.
-func (p *Publisher) evidence() *observe.Evidence {
-	ev := *p.survey
-	ev.View = p.Index.View()
-	ev.Edges = slices.DeleteFunc(p.Observer.AllEdges().Edges(), func(e flow.Edge) bool {
-		return e.Unanswered() && e.Decision.At.IsZero()
-	})
-	return &ev
 }

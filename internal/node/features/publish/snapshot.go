@@ -95,9 +95,12 @@ func (p *Publisher) newSnapshot(ev *observe.Evidence) *snapshot {
 	return s
 }
 
+// runs reports whether a workload has started.
+func runs(w *identity.Workload) bool { return w.Local || len(w.Addrs) > 0 }
+
 func (s *snapshot) indexWorkloads() {
 	for _, w := range s.View.Workloads {
-		if w.Local || len(w.Addrs) > 0 {
+		if runs(w) {
 			s.members[w.Service] = append(s.members[w.Service], w)
 		}
 	}

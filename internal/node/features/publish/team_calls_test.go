@@ -198,6 +198,23 @@ func TestTeamAllowsUnderAClusterWideDefaultDeny(t *testing.T) {
 	}
 }
 
+// A new publisher surveys the cluster while the pods of a replaced node have not started again.
+func TestTeamAdmitsTheAPIServerToAWebhook(t *testing.T) {
+	c := newCluster(t)
+	c.server.Apply(t, "kind: ValidatingWebhookConfiguration\nmetadata: {name: api}\n"+
+		"webhooks: [{clientConfig: {service: {namespace: shop, name: api, port: 80}}}]")
+	c.pod("shop/web")
+	c.publish()
+
+	c.pod("shop/api-blue", "app=api", "track=blue")
+	c.connect("shop/api-blue", "shop/web", 8080, policy.Allow)
+	c.advance(time.Second) // the next survey is not due
+	c.publish()
+	if got, err := c.team("shop").Propose(t.Context(), api.ProposalRequest{Namespace: "shop"}); !strings.Contains(got.YAML, "apiServer: true") {
+		t.Errorf("got %v and\n%s\nwant a rule for the API server", err, got.YAML)
+	}
+}
+
 func TestTeamAdmitsTheAgentsOfTheAPIServer(t *testing.T) {
 	t.Run("running", func(t *testing.T) { testTeamAdmitsAgent(t, true) })
 	t.Run("between two pods", func(t *testing.T) { testTeamAdmitsAgent(t, false) })

@@ -14,3 +14,6 @@ func (p *Publisher) Round(ctx context.Context) error {
 
 // Compared returns the time of the last round that has computed the graphs.
 func (p *Publisher) Compared() time.Time { return p.last.at }
+
+// Surveyed returns the time of the last survey.
+func (p *Publisher) Surveyed() time.Time { return p.surveyed }

@@ -42,21 +42,30 @@ type ServiceReport struct {
 	OnlyRestarted bool `json:",omitempty"` // each start that was seen is a restart, of a container whose first start was not
 }
 
+// A Survey is what the nodes and the Kubernetes API have answered. It has nothing that follows from workloads or edges, so it
+// can be kept while those change.
+type Survey struct {
+	Services   map[identity.Service]ServiceReport
+	CronJobs   []identity.Workload // one for each
+	Gaps       []string            // why edges of any service may be missing, sorted
+	Absences   state.Absences      // the missing nodes that concern only some services
+	Unreported bool                // a missing node may have run pods
+	Unread     []string            // why declared dependencies may be missing
+
+	references   []declared.Reference
+	webhooks     []declared.Reference
+	routeObjects []routes.Object
+	ledgers      map[uint64]string // a node for each [Report.Ledger]
+}
+
 // Evidence is everything that the cluster has observed, as of one moment.
 type Evidence struct {
+	Survey
 	View         *identity.View
 	Edges        []flow.Edge // including decisions on edges without traffic
-	Services     map[identity.Service]ServiceReport
 	Unseen       []declared.Dependency
 	Routes       []routes.Route
-	CronJobs     []identity.Workload           // one for each
 	RouteParents map[identity.Service][]string // the IngressClasses and Gateways that each controller serves, sorted
-	Gaps         []string                      // why edges of any service may be missing, sorted
-	Absences     state.Absences                // the missing nodes that concern only some services
-	Unreported   bool                          // a missing node may have run pods
-	Unread       []string                      // why Unseen may be incomplete
-
-	ledgers map[uint64]string // a node for each [Report.Ledger]
 }
 
 // Manifests provides pod specifications. Results may be cached, and are partial if there is an error.
@@ -134,54 +143,74 @@ func (r ServiceReport) addTo(services map[identity.Service]ServiceReport) {
 
 // Evidence queries every node. It can take seconds if one does not respond, so the caller must hold no lock.
 func (ob *Observer) Evidence(ctx context.Context) *Evidence {
+	s := ob.survey(ctx)
+	ob.ReviewNow()
+	graph := ob.AllEdges()
+	combined := graph != ob.Graph // Report has already listed the gaps of the local graph
+	if combined && (graph.Saturated() || len(graph.Full()) > 0) {
+		s.Gaps = append(s.Gaps, "the cluster has more calls than one node can combine"+learned.ForgetHint)
+	}
+
+	ev := ob.complete(s, graph)
+	ob.rememberAccepted(ev.Edges, ev.CronJobs)
+	return ev
+}
+
+// EvidenceAfter combines an earlier survey with the current workloads and edges. It queries no node.
+func (ob *Observer) EvidenceAfter(s Survey) *Evidence { return ob.complete(s, ob.AllEdges()) }
+
+func (ob *Observer) survey(ctx context.Context) Survey {
 	reports := map[string]Report{ob.cfg.Node: ob.Report(ctx)}
 	maps.Copy(reports, ob.hooks.Cluster.Survey(ctx))
 	addNonMembers(reports, ob.index.View(), ob.hub.Roster())
-	out := &Evidence{Services: map[identity.Service]ServiceReport{}, ledgers: map[uint64]string{}}
-	jobs, refs, err := ob.hooks.Manifests.CronJobs(ctx)
-	if err != nil {
+	out := Survey{Services: map[identity.Service]ServiceReport{}, ledgers: map[uint64]string{}}
+
+	var err error
+	if out.CronJobs, out.references, err = ob.hooks.Manifests.CronJobs(ctx); err != nil {
 		out.Unread = append(out.Unread, "CronJobs were not checked: "+err.Error())
 	}
-	webhooks, err := ob.hooks.Manifests.Webhooks(ctx)
-	if err != nil {
+	if out.webhooks, err = ob.hooks.Manifests.Webhooks(ctx); err != nil {
 		out.Unread = append(out.Unread, "webhooks were not checked: "+err.Error())
 	}
-	routeObjects, err := ob.hooks.Manifests.Routes(ctx)
-	if err != nil {
+	if out.routeObjects, err = ob.hooks.Manifests.Routes(ctx); err != nil {
 		out.Unread = append(out.Unread, "routes were not checked: "+err.Error())
 	}
+
 	nodes := slices.Sorted(maps.Keys(reports))
 	answered := func(node string) bool { return reports[node].Missing == "" }
 	concerned := ob.ServicesOn(slices.DeleteFunc(slices.Clone(nodes), answered))
+	listed := map[declared.Reference]bool{} // each node that runs a service reports its references
 	for _, node := range nodes {
 		r := reports[node]
 		out.add(node, &r, concerned[node])
 		if node != ob.cfg.Node {
 			out.ledgers[r.Ledger] = node
 		}
-		refs = append(refs, r.References...)
+		for _, ref := range r.References {
+			if !listed[ref] {
+				listed[ref] = true
+				out.references = append(out.references, ref)
+			}
+		}
 	}
 	out.Gaps = state.Abridged(out.Gaps)
 	out.Unread = state.Abridged(out.Unread)
-	ob.ReviewNow()
-	graph := ob.AllEdges()
-	combined := graph != ob.Graph // Report has already listed the gaps of the local graph
-	if combined && (graph.Saturated() || len(graph.Full()) > 0) {
-		out.Gaps = append(out.Gaps, "the cluster has more calls than one node can combine"+learned.ForgetHint)
-	}
-	out.View = ob.index.View()
+	return out
+}
+
+// complete adds the edges and the current workloads to a survey, and the dependencies that follow from all three.
+func (ob *Observer) complete(s Survey, graph *flow.Graph) *Evidence {
+	out := &Evidence{Survey: s, View: ob.index.View()}
 	out.Edges = slices.DeleteFunc(graph.Edges(), func(e flow.Edge) bool { return e.Unanswered() && e.Decision.At.IsZero() })
 	out.Edges = ob.withoutDeleted(out.Edges)
-	listening := func(s identity.Service) []identity.ContainerPort { return out.Services[s].Listening }
-	refs = declared.WithListening(refs, out.Edges, listening)
-	out.Unseen = declared.Unseen(out.Edges, out.View, refs, jobs)
-	out.Unseen = declared.AddAPIServer(out.Unseen, out.Edges, out.View, webhooks)
-	table := routes.New(routeObjects, out.View, out.Edges)
+
+	listening := func(service identity.Service) []identity.ContainerPort { return s.Services[service].Listening }
+	out.Unseen = declared.Unseen(out.Edges, out.View, declared.WithListening(s.references, out.Edges, listening), s.CronJobs)
+	out.Unseen = declared.AddAPIServer(out.Unseen, out.Edges, out.View, s.webhooks)
+	table := routes.New(s.routeObjects, out.View, out.Edges)
 	out.Routes = table.Routes()
 	out.Unseen = declared.AddRoutes(out.Unseen, out.Edges, out.Routes)
-	out.CronJobs = jobs
 	out.RouteParents = table.Parents()
-	ob.rememberAccepted(out.Edges, jobs)
 	return out
 }
 
@@ -221,23 +250,23 @@ func (ob *Observer) rememberAccepted(edges []flow.Edge, jobs []identity.Workload
 	}
 }
 
-// add merges the report of a node into the evidence. concerned has the services of a missing node, if they are known.
-func (ev *Evidence) add(node string, r *Report, concerned map[identity.Service]bool) {
+// add merges the report of a node into the survey. concerned has the services of a missing node, if they are known.
+func (s *Survey) add(node string, r *Report, concerned map[identity.Service]bool) {
 	if gap := "node " + node + ": " + r.Missing; concerned != nil {
-		ev.Absences = append(ev.Absences, state.Absence{Node: node, Gap: gap, Services: concerned})
+		s.Absences = append(s.Absences, state.Absence{Node: node, Gap: gap, Services: concerned})
 	} else if r.Missing != "" {
-		ev.Gaps = append(ev.Gaps, gap)
+		s.Gaps = append(s.Gaps, gap)
 	}
 	if isIdle := concerned != nil && len(concerned) == 0; r.Missing != "" && !isIdle {
-		ev.Unreported = true
+		s.Unreported = true
 	}
-	for _, s := range r.Services {
-		s.addTo(ev.Services)
+	for _, service := range r.Services {
+		service.addTo(s.Services)
 	}
 	for _, gap := range r.Gaps {
-		ev.Gaps = append(ev.Gaps, "node "+node+": "+gap)
+		s.Gaps = append(s.Gaps, "node "+node+": "+gap)
 	}
 	if r.Unread != "" {
-		ev.Unread = append(ev.Unread, "the pods of node "+node+" were not checked for declared dependencies: "+r.Unread)
+		s.Unread = append(s.Unread, "the pods of node "+node+" were not checked for declared dependencies: "+r.Unread)
 	}
 }
