@@ -233,6 +233,12 @@ func TestExemptionRacesWithItsPods(t *testing.T) {
 		pod.ID, pod.Name, pod.Since = pod.ID+"x", pod.Name+"x", r.now.Add(-6*time.Second)
 		r.Index.Upsert(pod)
 	}
+	rename := func(r *rig) {
+		pod := *r.db()
+		pod.Name = "renamed"
+		r.Index.Upsert(pod)
+	}
+	lag := func(r *rig) { r.now = r.now.Add(time.Minute) } // without a check
 	endLate := func(r *rig) { r.end("shop/dbx") }
 	linger := func(r *rig) { // the node reports the old pod after its object is gone
 		r.deleted = "shop"
@@ -263,9 +269,11 @@ func TestExemptionRacesWithItsPods(t *testing.T) {
 		}, []string{"shop/db lost"}},
 		{"the old pod stays beside the new one", steps{remove, check, startNew, exempt}, []string{"shop/db lost"}},
 		{"the start of the old pod is corrected", steps{remove, check, restate, check, exempt}, []string{"shop/db lost"}},
+		{"the old workload is renamed", steps{remove, check, rename, check, exempt}, []string{"shop/db lost"}},
 		{"the new pod is reported late", steps{remove, check, reportLate, check, exempt}, nil},
 		{"an old pod is reported late", steps{remove, check, reportLate, check, endLate, settle, exempt, startNew}, nil},
 		{"it keeps running", steps{remove, check, wait(5 * time.Second), reportLate, wait(25 * time.Second), exempt}, []string{"shop/db lost"}},
+		{"it is reported while the daemon lags", steps{remove, check, reportLate, lag, exempt}, []string{"shop/db lost"}},
 		{"pods replace each other for minutes", slices.Concat(
 			steps{remove}, slices.Repeat(steps{check, reportLate}, 24), steps{check, exempt},
 		), []string{"shop/db lost"}},
