@@ -137,15 +137,15 @@ func (dp *Manager) extend(w *workload, record store.Workload) error {
 // Remove removes a workload, or one of its interfaces. An unknown container is not an error, because a DEL may be
 // repeated, be late, or arrive after the state was lost.
 func (dp *Manager) Remove(ctx context.Context, id, ifname, cause string) {
-	w := dp.lookup(id)
-	if w == nil {
-		return
+	if w := dp.lookup(id); w != nil {
+		w.leaving.Add(1)
+		defer w.leaving.Add(-1)
 	}
-	w.leaving.Add(1)
-	defer w.leaving.Add(-1)
+
+	// An unknown workload needs the lock too: it leaves the table before its removal is complete.
 	dp.attaching.Lock()
 	defer dp.attaching.Unlock()
-	w = dp.lookup(id) // it may have been removed or replaced during the wait for the lock
+	w := dp.lookup(id) // it may have been removed or replaced during the wait for the lock
 	if w == nil {
 		return
 	}
