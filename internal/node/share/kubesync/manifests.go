@@ -38,6 +38,7 @@ type manifestCache struct {
 	fetched time.Time
 	result  declarations
 	err     error
+	certain []declared.Reference      // of the last result without an error
 	covered map[identity.Service]bool // the services of this node at the last call of expireFor
 }
 
@@ -129,7 +130,8 @@ func (in *Inventory) LacksNamespace(name string) bool {
 	return k != nil && k.object(live.Namespaces, "", name) == nil && k.object(live.Namespaces, "", corev1.NamespaceDefault) != nil
 }
 
-// get returns the cached result, and fetches it again if it is older than age. An error is not kept beyond manifestsAge.
+// get returns the cached result, and fetches it again if it is older than age. An error is not kept beyond manifestsAge, and
+// removes no reference: a policy that is generated meanwhile must still admit the API server to a webhook.
 func (c *manifestCache) get(ctx context.Context, age, wait time.Duration, fetch fetchFunc) (declarations, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -141,6 +143,12 @@ func (c *manifestCache) get(ctx context.Context, age, wait time.Duration, fetch 
 		defer cancel()
 		c.result, c.err = fetch(ctx)
 		c.fetched = time.Now()
+		if c.err == nil {
+			c.certain = c.result.references
+		} else {
+			added := slices.DeleteFunc(c.result.references, func(r declared.Reference) bool { return slices.Contains(c.certain, r) })
+			c.result.references = slices.Concat(c.certain, added)
+		}
 	}
 	return c.result, c.err
 }
