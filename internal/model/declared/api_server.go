@@ -3,6 +3,7 @@ package declared
 import (
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
@@ -55,8 +56,8 @@ func AddAPIServer(unseen []Dependency, edges []flow.Edge, v *identity.View, hook
 	return out
 }
 
-// awaited returns the pods that a Service will select once they have started, or else stand-ins for the services that it last
-// selected. A policy that is written while a webhook moves to another node must admit the API server too.
+// awaited returns the pods that a Service will select once they have started, or else the last one that it selected. A policy
+// that is written while a webhook moves to another node must admit the API server too.
 func awaited(v *identity.View, s *identity.KubeService) (out []*identity.Workload) {
 	for _, w := range v.In(s.Namespace) {
 		if s.Selects(w) {
@@ -66,12 +67,21 @@ func awaited(v *identity.View, s *identity.KubeService) (out []*identity.Workloa
 	if len(out) > 0 {
 		return out
 	}
+
+	for e := range v.EmptyPorts() {
+		if e.Service.Namespace == s.Namespace && e.Service.Name == s.Name && len(e.Former) > 0 && s.Selects(e.Former[0].Workload) {
+			return []*identity.Workload{e.Former[0].Workload}
+		}
+	}
+
+	// This daemon has not seen a pod since it started. A stand-in lacks the names of the ports.
+	var last time.Time
 	for _, r := range v.AllRemembered() {
-		if r.Namespace != s.Namespace {
+		if r.Namespace != s.Namespace || r.Last.Before(last) {
 			continue
 		}
 		if w := v.StandIn(r.Service()); w != nil && s.Selects(w) { // nil if it has just been forgotten
-			out = append(out, w)
+			out, last = []*identity.Workload{w}, r.Last
 		}
 	}
 	return out

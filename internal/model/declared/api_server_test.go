@@ -13,28 +13,39 @@ import (
 // A webhook whose pod moves to another node is still called.
 func TestWebhookBetweenTwoPods(t *testing.T) {
 	hook, other := identity.Service{Namespace: "shop", Name: "hook"}, identity.Service{Namespace: "shop", Name: "other"}
+	numbered, named := identity.ServicePort{Port: 443, Target: 9443}, identity.ServicePort{Port: 443, TargetName: "https"}
+	now := time.Now()
 	for _, tt := range []struct {
-		name    string
-		port    identity.ServicePort
-		pending bool
+		name           string
+		port           identity.ServicePort
+		ended, pending bool
 	}{
-		{"no pod exists", identity.ServicePort{Port: 443, Target: 9443}, false},
-		{"the next pod is pending", identity.ServicePort{Port: 443, TargetName: "https"}, true},
+		{name: "no pod was seen", port: numbered},
+		{name: "its pod has ended", port: named, ended: true},
+		{name: "the next pod is pending", port: named, pending: true},
 	} {
 		ix := identity.NewIndex("worker")
-		ix.SetServices([]identity.KubeService{
-			{Namespace: "shop", Name: "hook", Selector: identity.Labels{"app": "hook"}, Ports: []identity.ServicePort{tt.port}},
-		})
-		pod := func(s identity.Service, id string, addrs ...netip.Addr) {
-			ix.Upsert(identity.Workload{ID: id, Namespace: s.Namespace, Name: id, Service: s, Labels: identity.Labels{"app": s.Name},
-				Addrs: addrs, Ports: []identity.ContainerPort{{Name: "https", Protocol: identity.TCP, Port: 9443}}, Source: identity.SourceKube})
+		ix.SetServices([]identity.KubeService{{Namespace: "shop", Name: "hook", Selector: identity.Labels{"app": "hook"},
+			Addrs: []netip.Addr{netip.MustParseAddr("10.96.0.2")}, Ports: []identity.ServicePort{tt.port}}})
+		for _, r := range []identity.Remembered{
+			{Namespace: "shop", Name: "hook", Labels: identity.Labels{"app": "hook"}, Last: now.Add(-time.Hour)},
+			{Namespace: "shop", Name: "legacy", Labels: identity.Labels{"app": "hook", "tier": "legacy"}, Last: now.Add(-48 * time.Hour)},
+			{Namespace: "shop", Name: "other", Labels: identity.Labels{"app": "other"}, Last: now},
+			{Namespace: "billing", Name: "hook", Labels: identity.Labels{"app": "hook"}, Last: now},
+		} {
+			ix.Hear(r)
 		}
-		for _, s := range []identity.Service{hook, other, {Namespace: "billing", Name: "hook"}} {
-			pod(s, "old", netip.MustParseAddr("10.1.0.2"))
-			ix.Withdraw("old", identity.SourceKube)
+		pod := func(addrs ...netip.Addr) {
+			ix.Upsert(identity.Workload{ID: "hook-1", Namespace: "shop", Name: "hook-1", Service: hook, Labels: identity.Labels{"app": "hook"},
+				Addrs: addrs, Ports: []identity.ContainerPort{{Name: "https", Protocol: identity.TCP, Port: 9443}}, Source: identity.SourceKube})
+			ix.View()
+		}
+		if tt.ended {
+			pod(netip.MustParseAddr("10.1.0.2"))
+			ix.Withdraw("hook-1", identity.SourceKube)
 		}
 		if tt.pending {
-			pod(hook, "new")
+			pod()
 		}
 
 		edges := []flow.Edge{{Key: flow.Key{Client: podEnd(other), Server: podEnd(hook), Protocol: identity.TCP, Port: 80}, AtServer: flow.Tally{Allowed: 1}}}
