@@ -78,8 +78,8 @@ type edgeCount struct {
 
 // extent is the size of the cluster and a hash of its routes and webhooks. A change of it makes a survey due sooner.
 type extent struct {
-	edges, absentNodes int
-	objects            [sha256.Size]byte
+	edges, services, absentNodes int
+	objects                      [sha256.Size]byte
 }
 
 // New creates the Publisher.
@@ -185,17 +185,18 @@ func (p *Publisher) updateSurvey(ctx context.Context, absent int) {
 	// Routes and webhooks are not watched, so they are polled. A team sees routes that could not be read as unknown.
 	routes, _ := p.Inventory.Routes(ctx)
 	webhooks, _ := p.Inventory.Webhooks(ctx)
-	current := extent{edges: p.countEdges(), absentNodes: absent, objects: digestOf([]any{routes, webhooks}).sum}
-
-	// Only a running workload tells what it declares and listens on.
-	running, started := map[identity.Service]bool{}, false
-	for _, w := range p.Index.View().Workloads {
-		if runs(w) {
-			running[w.Service] = true
-			started = started || !p.running[w.Service]
-		}
+	current := extent{
+		edges:       p.countEdges(),
+		services:    len(p.Index.Services()),
+		absentNodes: absent,
+		objects:     digestOf([]any{routes, webhooks}).sum,
 	}
-	changed := started || current != p.extent
+
+	running := lastingServices(p.Index.View())
+	changed := current != p.extent
+	for s := range running { // only a running workload tells what it declares and listens on
+		changed = changed || !p.running[s]
+	}
 	if p.survey != nil && age < surveyEvery && !changed && len(p.survey.Gaps)+len(p.survey.Absences) == 0 {
 		return
 	}
@@ -204,6 +205,17 @@ func (p *Publisher) updateSurvey(ctx context.Context, absent int) {
 	p.surveyed = p.Now()
 	p.extent = current
 	p.running = running
+}
+
+// lastingServices returns the services that run now, except for jobs, which come and go all the time.
+func lastingServices(v *identity.View) map[identity.Service]bool {
+	out := map[identity.Service]bool{}
+	for _, w := range v.Workloads {
+		if r := v.Remembered(w.Service); runs(w) && r != nil && !r.Runs {
+			out[w.Service] = true
+		}
+	}
+	return out
 }
 
 // countEdges returns the number of edges. It copies them only if they or the workloads have changed.

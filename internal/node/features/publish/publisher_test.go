@@ -95,6 +95,13 @@ func TestSurveyFollowsAServiceThatReturns(t *testing.T) {
 	c.pod("shop/web")
 	expectSurvey(true)
 	expectSurvey(false)
+
+	// Of the runs of a job, only the first makes a survey due.
+	c.pod("shop/report", "batch.kubernetes.io/job-name=report-1")
+	c.Index.Withdraw("shop/report", identity.SourceCNI)
+	expectSurvey(true)
+	c.pod("shop/report", "batch.kubernetes.io/job-name=report-2")
+	expectSurvey(false)
 }
 
 func TestRoundAtRestComputesNothing(t *testing.T) {
