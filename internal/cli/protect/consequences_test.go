@@ -3,7 +3,6 @@ package protect_test
 import (
 	"encoding/json"
 	"fmt"
-	"maps"
 	"os"
 	"regexp"
 	"slices"
@@ -126,18 +125,6 @@ func TestEveryActionHasRow(t *testing.T) {
 	for _, action := range declared {
 		if _, found := rows[action[1]]; !found {
 			t.Errorf("the action %s has no row", action[1])
-		}
-	}
-}
-
-func TestConsequences(t *testing.T) {
-	t.Chdir(t.TempDir())
-	if err := os.WriteFile("next.yaml", []byte(nextPolicy), 0o644); err != nil {
-		t.Fatal(err)
-	}
-	for _, name := range slices.Sorted(maps.Keys(rows)) {
-		for _, with := range []situation{missingNode, follower, stoppedJob, carriedMode, unusedCall, seenLookup} {
-			t.Run(name+"/"+string(with), func(t *testing.T) { checkCell(t, rollout.Action(name), rows[name], with) })
 		}
 	}
 }

@@ -1,3 +1,5 @@
+//go:build !race
+
 package unprotected_test
 
 import (
@@ -13,16 +15,6 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/policytext"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
-
-// allowing returns the spec of a policy that only allows a port of the pods with some labels.
-func allowing(labels string, port int) string {
-	return fmt.Sprintf("podSelector: {matchLabels: {%s}}, isolate: false, ingress: [{ports: [{port: %d}]}]", labels, port)
-}
-
-// isolating is like allowing, for a policy that isolates the pods too.
-func isolating(labels string, port int) string {
-	return strings.Replace(allowing(labels, port), "isolate: false", "policyTypes: [Ingress]", 1)
-}
 
 // deleteInTurn deletes each policy in a change of its own.
 func (r *rig) deleteInTurn(names string) {

@@ -1,6 +1,7 @@
 package unprotected_test
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -583,4 +584,14 @@ func TestUndoOfAWideRuleSparesEarlierEdits(t *testing.T) {
 	r.pass(10 * time.Second)
 	r.object("shop/web", egress+", ingress: [{from: [{namespaceSelector: {}}]}]")
 	r.expect("restore it: bulkhead undo 3;")
+}
+
+// allowing returns the spec of a policy that only allows a port of the pods with some labels.
+func allowing(labels string, port int) string {
+	return fmt.Sprintf("podSelector: {matchLabels: {%s}}, isolate: false, ingress: [{ports: [{port: %d}]}]", labels, port)
+}
+
+// isolating is like allowing, for a policy that isolates the pods too.
+func isolating(labels string, port int) string {
+	return strings.Replace(allowing(labels, port), "isolate: false", "policyTypes: [Ingress]", 1)
 }
