@@ -26,10 +26,14 @@ func init() {
 	// Another tool deletes the other policies of a project, and during the alert a command deletes that of a service.
 	actions["lose-then-delete"] = &action{name: "lose-then-delete", args: "SERVICE", take: (*player).loseThenDelete}
 
+	// Another tool deletes the policies of a project, and a new service runs there for a part of the alert.
+	actions["lose-then-deploy"] = &action{name: "lose-then-deploy", args: "PROJECT [undone]", take: (*player).loseThenDeploy}
+
 	// Another tool deletes the policy of a job that has no pod, and the next run is short.
 	actions["lose-job"] = &action{name: "lose-job", args: "SERVICE", take: (*player).loseJob}
 
-	// A service is exempt by a wide rule. Another tool deletes that just before the pods, and later installs both again.
+	// A service is exempt by a wide rule. Another tool deletes that just before the pods, and later installs both again. Then it
+	// renames the rule.
 	actions["lose-exemption"] = &action{name: "lose-exemption", args: "SERVICE", take: (*player).loseExemption}
 
 	// One pod of a service has a stricter policy, and runs alone while the other is replaced. Then it loses that policy.
@@ -61,6 +65,10 @@ func (g *generator) losses(d dice) []string {
 		}
 		g.met(name)
 		steps = append(steps, name+" "+s.project+"/"+s.name)
+	}
+	if d.IntN(4) == 0 {
+		g.met("lose-then-deploy")
+		steps = append(steps, "lose-then-deploy "+projects[0])
 	}
 	return steps
 }

@@ -72,6 +72,66 @@ func (p *player) loseThenDelete(args []string) {
 	})
 }
 
+// loseThenDeploy is the part of law 16 that no suggested undo cuts off a service that was deployed during the loss.
+func (p *player) loseThenDeploy(args []string) {
+	c := p.prepareLoss()
+	if c == nil {
+		return
+	}
+	policies, s := c.policiesOf(args[0]), newService(args[0]+"/newcomer", []string{"tier=front"})
+	s.host = p.terminal
+	time.Sleep(newServiceDelay)
+
+	var isOpened bool
+	var alerts []lossAlert
+	var early, late []*command // the undos while it runs, and afterwards
+	var blocked []call
+	t := p.turn("lose", func(t *turn) {
+		t.rewrites = true
+		defer c.createAgain(policies)
+		for _, o := range policies {
+			c.api.remove(o)
+		}
+		p.settle()
+		if isOpened = opens(t.before, p.observe(t.before)); !isOpened {
+			return
+		}
+
+		p.services = append(p.services, s)
+		must(p.startPod(s))
+		p.settle()
+		during := p.observe(t.before)
+		worked := filter(p.calls(), func(x call) bool { // the other services may block it again
+			return x.server == s.id && !isService(x.client) && during.verdicts[x].passes == yes
+		})
+		time.Sleep(checkDelay)
+		poll(patience, func() bool { alerts = p.terminal.highLossAlerts(); return len(alerts) > 0 })
+		p.note("  # alerts: %v", alerts)
+		early, blocked = p.followUndos(alerts, worked, during)
+
+		p.stopPods(s, 0)
+		p.services = p.services[:len(p.services)-1]
+		p.settle()
+		if len(early) == 0 {
+			time.Sleep(checkDelay)
+			late, _ = p.followUndos(p.terminal.highLossAlerts(), nil, p.observe(t.before))
+		}
+	})
+	p.past[len(p.past)-1].diverged = true
+
+	p.checkLaw(16, func(k *checker) {
+		if slices.Contains(args, "undone") {
+			k.require(t, "remedy-is-undo", len(late) > 0, "got the alerts %v, want an undo only once %s has ended", alerts, s.id)
+		}
+		if !isOpened {
+			return
+		}
+		k.require(t, "one-alert", len(alerts) == 1, "got the alerts %v, want one", alerts)
+		k.require(t, "remedy-blocks-nothing", len(blocked) == 0, "%v are blocked during the advice of %v", blocked, alerts)
+		k.require(t, "alert-ends", poll(patience, func() bool { return len(p.terminal.highLossAlerts()) == 0 }), "%v is still open", alerts)
+	})
+}
+
 // loseJob is the part of law 16 that a job gets an alert although it ends before that is due.
 func (p *player) loseJob(args []string) {
 	c, job := p.prepareLoss(), p.service(args[0])
@@ -152,6 +212,13 @@ func (p *player) loseExemption(args []string) {
 			time.Sleep(unprotectedDelay)
 			afterReturn = append(afterReturn, p.terminal.highLossAlerts()...)
 		}
+
+		c.api.remove(wide)
+		p.settle()
+		metadataOf(wide)["name"] = "renamed-exemption"
+		put()
+		time.Sleep(unprotectedDelay)
+		afterReturn = append(afterReturn, p.terminal.highLossAlerts()...)
 		c.api.remove(wide)
 	})
 	p.past[len(p.past)-1].diverged = true

@@ -1,4 +1,5 @@
 # A service that is deleted together with its wide rule raises no alert when both are installed again, in either order.
+# Nor does a new name for the rule.
 platform kubernetes
 deploy shop/web tier=front
 deploy shop/db tier=data

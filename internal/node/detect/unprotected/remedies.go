@@ -13,15 +13,20 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
+// obstacles are the reasons against an undo that an alert names.
+type obstacles struct {
+	managed   []string  // why it would be refused for a policy
+	newcomers []finding // see newcomersAmong
+}
+
 // restoring returns the commands that end some losses. An undo also restores the rules, so it is preferred. If it would be
-// refused for a policy, managed has the reason. The losses with a cause in that namespace then get no remedy, because a part
-// of one could block calls.
-func (w *Watcher) restoring(ctx context.Context, s *state.State, words directory.Words, group []finding) (list []advice.Advice, managed []string) {
+// refused for a policy, the losses with a cause in that namespace get no remedy, because a part of one could block calls.
+func (w *Watcher) restoring(ctx context.Context, s *state.State, words directory.Words, group []finding) ([]advice.Advice, obstacles) {
 	isSeen := func(f finding) bool { return w.env.Config.Kubernetes != nil && f.quarantine == "" && len(f.causes) > 0 }
 	seen := slices.DeleteFunc(slices.Clone(group), func(f finding) bool { return !isSeen(f) })
 	managed, namespaces := w.managedCauses(ctx, loss{state: s, findings: seen})
 	needsCommit := func(f finding) bool { return namespaces[f.Namespace] || namespaces[""] }
-	list = w.undoing(ctx, loss{state: s, findings: slices.DeleteFunc(seen, needsCommit)})
+	list, newcomers := w.undoing(ctx, loss{state: s, findings: slices.DeleteFunc(seen, needsCommit)})
 	canUndo := len(list) > 0
 	if len(managed) > 0 {
 		list = slices.Insert(list, 0, advice.Inspecting("kubectl bulkhead policy history"))
@@ -67,7 +72,7 @@ func (w *Watcher) restoring(ctx context.Context, s *state.State, words directory
 	if len(policies) > 0 {
 		list = append(list, protecting(words, policies)...)
 	}
-	return list, managed
+	return list, obstacles{managed, newcomers}
 }
 
 // protecting returns the run of protect for some services.

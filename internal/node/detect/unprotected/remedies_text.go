@@ -19,17 +19,21 @@ import (
 
 // adviseRestoring adds the commands that end a loss to its alert, with the text that explains them.
 func (w *Watcher) adviseRestoring(ctx context.Context, a *alert.Alert, s *state.State, group []finding, by culprits) {
-	all, managed := w.restoring(ctx, s, directory.WordsOf(s.View), group)
+	words := directory.WordsOf(s.View)
+	all, against := w.restoring(ctx, s, words, group)
 	list := all[:min(len(all), maxNamed)]
 
 	var lead string
 	switch {
-	case len(managed) > 0:
-		lead = count.List(managed, maxNamed) + ", so revert the commit in its source; if no commit caused this, apply the source again; " +
-			"to list the changes"
+	case len(against.managed) > 0:
+		lead = count.List(against.managed, maxNamed) + ", so revert the commit in its source; if no commit caused this, " +
+			"apply the source again; to list the changes"
 		if len(list) > 1 {
 			lead += " and end the other losses"
 		}
+	case len(against.newcomers) > 0:
+		lead = "restoring the earlier state could cut off the newly deployed " + namesOf(words, against.newcomers) +
+			", so protect only the services of this alert"
 	case hasPurpose(list, advice.Protect):
 		lead = w.whyProtect(s, group, by, hasPurpose(list, advice.Enforce))
 		if hasPurpose(list, advice.Undo) {

@@ -33,11 +33,15 @@ type loss struct {
 	restored   map[api.PolicyName]string    // the policies and modes that the undos write
 }
 
-// undoing returns the commands that revert the changes behind a loss. It returns nil unless they restore all of it, revert
-// nothing else, and break no call.
-func (w *Watcher) undoing(ctx context.Context, l loss) []advice.Advice {
+func (l loss) began() time.Time {
+	return slices.MinFunc(l.findings, func(a, b finding) int { return a.began.Compare(b.began) }).began
+}
+
+// undoing returns the commands that revert the changes behind a loss. There are none unless they restore all of it, revert
+// nothing else, and break no call. If only some new services stand against them, it returns those.
+func (w *Watcher) undoing(ctx context.Context, l loss) (list []advice.Advice, newcomers []finding) {
 	if len(l.findings) == 0 || len(l.findings) <= maxNamed && !slices.ContainsFunc(l.findings, l.needsUndo) {
-		return nil
+		return nil, nil
 	}
 	l.pods = w.populationOf(l.state)
 	l.commanded, l.overruled = map[api.PolicyName]string{}, map[api.PolicyName]string{}
@@ -47,10 +51,10 @@ func (w *Watcher) undoing(ctx context.Context, l loss) []advice.Advice {
 	for read := (journals{}); ; {
 		steps, later := w.undosFor(ctx, read, l)
 		if len(steps) == 0 || len(steps) > maxNamed { // an alert would list only a part, which could block calls
-			return nil
+			return nil, nil
 		}
 		if l.after = steps.applyTo(l.state); l.after == nil {
-			return nil
+			return nil, nil
 		}
 
 		known := len(l.restricted) + len(l.restored)
@@ -63,9 +67,16 @@ func (w *Watcher) undoing(ctx context.Context, l loss) []advice.Advice {
 			continue
 		}
 		if slices.ContainsFunc(steps, func(u undo) bool { return u.isPartial }) || w.outlastsUndos(l) {
-			return nil
+			return nil, nil
 		}
-		return w.checkedUndos(l, restricted, steps, later)
+
+		if list = w.checkedUndos(l, restricted, steps, later); len(list) > 0 {
+			newcomers = w.newcomersAmong(ctx, l, restricted)
+		}
+		if len(newcomers) > 0 {
+			return nil, newcomers
+		}
+		return list, nil
 	}
 }
 
@@ -101,7 +112,7 @@ func (w *Watcher) checkedUndos(l loss, restricted []finding, steps undos, later 
 
 // undosFor returns the undos that end a loss and restore the deleted policies of the restricted pods, newest first, and their result.
 func (w *Watcher) undosFor(ctx context.Context, read journals, l loss) (undos, rewind) {
-	began := slices.MinFunc(l.findings, func(a, b finding) int { return a.began.Compare(b.began) }).began
+	began := l.began()
 
 	var concerned []string
 	for _, f := range l.findings {

@@ -82,6 +82,7 @@ type team struct {
 	before  map[uint64]settings    // the values that each change has replaced
 	blocked map[call]time.Duration // has the calls that passed at first
 	runs    map[string]bool        // has the services that have had a pod
+	late    []string               // the services that got their first pod after the setup
 	steps   []string
 
 	hasCommands bool // a user edits the policies of services too
@@ -144,6 +145,19 @@ func (m *team) toggle(app string) {
 	}
 }
 
+// deployOrToggle is like toggle. A new service without a policy of its own uses any port that is open.
+func (m *team) deployOrToggle(app string) {
+	if _, isKnown := m.runs[app]; !isKnown {
+		m.late = append(m.late, app)
+		if c := (call{app, 99}); !m.first[app+"-0"].exists && m.current.passes(c) {
+			m.blocked[c] = 0
+		}
+	}
+	if m.toggle(app); !m.runs[app] {
+		delete(m.blocked, call{app, 99}) // no controller would start it again
+	}
+}
+
 func (m *team) set(name string, s setting) {
 	if m.current[name] == s || !s.exists && !m.current[name].exists {
 		return
@@ -179,7 +193,7 @@ func (m *team) step(mayEdit bool) {
 	case m.hasCommands && s.app != "" && m.random.IntN(2) == 0:
 		m.narrowByCommand(name)
 	case draw < 2:
-		m.toggle(teamApps[1+draw])
+		m.deployOrToggle(teamApps[1+draw])
 	case draw == 2 && s.port != 0 && mayEdit:
 		s.port += 10
 		m.set(name, s)
@@ -281,13 +295,21 @@ func TestRandomLossesWithCommands(t *testing.T) {
 	}
 }
 
-// With one policy for each service, deletions can always be undone in a harmless order, so the undo must not be withheld.
+// With one policy for each service, deletions can always be undone in a harmless order, so the undo must not be withheld
+// once the new services have ended.
 func TestRandomDeletionsCanBeUndone(t *testing.T) {
 	seed := testseed.Get(t)
 	for run := range uint64(150) {
 		t.Run(fmt.Sprint(run), func(t *testing.T) {
 			m := newTeam(t, rand.New(rand.NewPCG(seed, run)), 1)
 			m.play(false)
+			for _, app := range m.late {
+				if m.runs[app] {
+					m.deployOrToggle(app)
+				}
+			}
+			m.wait(5 * time.Second)
+
 			for range 3 { // one deletion can be in several alerts
 				i := slices.IndexFunc(m.alerts, isOpenLoss)
 				if i < 0 {

@@ -14,6 +14,7 @@
 //   - undo.go finds the changes whose undo restores a loss, and rewind.go decides whether they can still be undone;
 //   - undo_scope.go decides which edits of such a change may be reverted;
 //   - bystanders.go finds all pods that those undos concern, and undo_order.go orders the undos so that no call breaks;
+//   - newcomers.go finds the new services that an undo could cut off;
 //   - untried.go keeps the advice from enforcing policies that were edited with the loss, or after it, and
 //     comparison.go compares them;
 //   - missed_edits.go detects edits that no daemon has seen;

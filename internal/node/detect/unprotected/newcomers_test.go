@@ -1,0 +1,65 @@
+package unprotected_test
+
+import (
+	"testing"
+	"time"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
+)
+
+func TestUndoSparesNewServices(t *testing.T) {
+	const (
+		own     = "podSelector: {matchLabels: {app: db}}, policyTypes: [Ingress], ingress: [{ports: [{port: 80}]}]"
+		undo    = "restore it: bulkhead undo "
+		cutOff  = "could cut off the newly deployed shop/db, so protect only the services of this alert: "
+		protect = cutOff + "bulkhead protect shop/web;"
+	)
+	loseRule := func(r *rig) { r.object("shop/closed", ""); r.pass(time.Minute) }
+	loseMode := func(r *rig) { r.label("shop", nil); r.pass(time.Minute) }
+	deploy := func(r *rig) { r.run("shop/db"); r.pass(time.Minute) }
+	end := func(r *rig) { r.end("shop/db") }
+	write := func(spec string) func(*rig) { return func(r *rig) { r.object("shop/db", spec); r.pass(time.Minute) } }
+	scaleToZero := func(r *rig) {
+		r.controllers = []state.Controller{{Selector: metav1.LabelSelector{MatchLabels: map[string]string{"app": "db"}}}}
+		end(r)
+	}
+	runJob := func(r *rig) {
+		r.withoutAddress(func(x *identity.Workload) { x.Labels["batch.kubernetes.io/job-name"] = "db-1" })
+	}
+	rollOut := func(r *rig) { r.setLabels(identity.Labels{"app": "db", "version": "2"}) }
+
+	type steps = []func(*rig)
+	for _, tt := range []struct {
+		name  string
+		steps steps
+		want  string
+	}{
+		{"it follows the default deny", steps{loseRule, deploy}, protect},
+		{"it follows the mode", steps{loseMode, deploy}, cutOff + "bulkhead mode shop/web enforce;"},
+		{"it is created just before the loss", steps{func(r *rig) { r.withoutAddress() }, loseRule, deploy}, protect},
+		{"its policy has never been enforced", steps{loseMode, write(own), deploy}, cutOff},
+		{"it is scaled to zero", steps{loseRule, deploy, scaleToZero}, protect},
+		{"it is a job that ends before a check", steps{loseRule, runJob}, protect},
+		{"it has ended for good", steps{loseRule, deploy, end}, undo},
+		{"its policy precedes the loss", steps{write(own), loseMode, deploy}, undo},
+		{"it is in another namespace", steps{loseRule, func(r *rig) { r.run("ops/db") }}, undo},
+		{"it is only a new version", steps{deploy, loseRule, rollOut}, undo},
+		{"it brings the same isolation", steps{loseRule, write(own), deploy}, undo},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			r := newRig(t, inKubernetes)
+			r.run("shop/web")
+			r.object("shop/closed", closedShop)
+			r.label("shop", enforce)
+			r.expect()
+
+			for _, step := range tt.steps {
+				step(r)
+			}
+			r.expect("shop/web lost", tt.want)
+		})
+	}
+}
