@@ -1,9 +1,11 @@
 package unprotected
 
 import (
+	"maps"
 	"slices"
 	"time"
 
+	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 )
@@ -14,7 +16,7 @@ import (
 // yieldToExemption takes from the record of a service the unused parts that a wide rule or its own mode keeps from it. A deletion
 // may remove such an exemption first, and an installation may write it last.
 func (w *Watcher) yieldToExemption(s *state.State, sub subject, running members) {
-	r, unused := w.records[sub], w.unusedBy(sub)
+	r, unused := w.records[sub], w.unusedBy(s, sub)
 	if unused == 0 || r.Alert.Kind == kindLost { // the trial that the alert suggests lowers the mode too
 		return
 	}
@@ -45,7 +47,7 @@ func (w *Watcher) yieldToExemption(s *state.State, sub subject, running members)
 func (w *Watcher) sharesLoss(s *state.State, sub subject, x *identity.Workload, running members) bool {
 	for other := range running {
 		f := w.compare(s, other, running)
-		if other != sub && f.lost&^w.unusedBy(other) != 0 && slices.ContainsFunc(s.Policies.Set.Applying(x), f.isOpenedBy) {
+		if other != sub && f.lost&^w.unusedBy(s, other) != 0 && slices.ContainsFunc(s.Policies.Set.Applying(x), f.isOpenedBy) {
 			return true
 		}
 	}
@@ -53,9 +55,17 @@ func (w *Watcher) sharesLoss(s *state.State, sub subject, x *identity.Workload, 
 }
 
 // unusedBy returns the parts of a service that an exemption may take.
-func (w *Watcher) unusedBy(sub subject) parts {
-	r := w.records[sub]
-	return r.Unused | r.Parts&w.unsettled[sub].firstUsed
+func (w *Watcher) unusedBy(s *state.State, sub subject) parts {
+	r, u := w.records[sub], w.unsettled[sub]
+	unused := r.Unused | r.Parts&u.firstUsed
+
+	// An exemption may be renamed, or installed again with new pods. If it returns for an old pod, its deletion was reverted.
+	hasReturned := func(name api.PolicyName) bool { return textIn(s.Policies.Set, name) != "" }
+	isRenamed := len(u.deleted) > 0 && !slices.ContainsFunc(u.deleted, hasReturned)
+	if u.freed != 0 && (isRenamed || !slices.ContainsFunc(w.replicasOf(s, sub), wasOldAt(u.at))) {
+		unused |= r.Parts & u.freed
+	}
+	return unused
 }
 
 // unsettled has the parts with which a service has only just begun to run.
@@ -63,20 +73,28 @@ type unsettled struct {
 	gained    parts // by its old workloads, which may be only the first step of its deletion
 	firstUsed parts // by its new workloads, which may have preceded their exemption
 	at        time.Time
-	old       []*identity.Workload // with the gain; a new one may have started before it too, if it was reported late
+
+	freed   parts            // those of gained that were unused, or that the deletion of an exemption has given to it
+	deleted []api.PolicyName // the policies of that exemption
 }
 
 // noteFirstUse notes that some workloads run with unused parts. A node may still report a pod after its object is gone.
 func (w *Watcher) noteFirstUse(s *state.State, sub subject, used parts, now time.Time) {
-	u, replicas := w.unsettled[sub], w.replicasOf(s, sub)
-	isNew := func(x *identity.Workload) bool { return x.Since.After(w.records[sub].Since) }
-	if slices.ContainsFunc(replicas, isNew) {
+	u := w.unsettled[sub]
+	if recent := slices.DeleteFunc(w.replicasOf(s, sub), wasOldAt(w.records[sub].Since)); len(recent) > 0 {
 		u.firstUsed |= used
-	} else if gained := used &^ u.firstUsed; gained != 0 { // otherwise each replacement of the pods would prolong the gain
-		u.gained, u.old = u.gained|gained, replicas
+	} else {
+		gained := used &^ u.firstUsed // otherwise each replacement of the pods would prolong the gain
+		u.gained, u.freed = u.gained|gained, u.freed|gained
 	}
 	u.at = now
 	w.unsettled[sub] = u
+}
+
+// wasOldAt returns a test for the workloads that cannot belong to an installation at some time. Pods and policies reach the
+// daemon in any order.
+func wasOldAt(t time.Time) func(*identity.Workload) bool {
+	return func(x *identity.Workload) bool { return t.Sub(x.Since) >= settleTime }
 }
 
 // replicasOf returns all running workloads of a service, also those that members omits.
@@ -92,26 +110,10 @@ func (w *Watcher) replicasOf(s *state.State, sub subject) (list []*identity.Work
 // noteReplacement treats a service as stopped if all workloads with a recent gain have ended. No check may have seen that.
 func (w *Watcher) noteReplacement(s *state.State, sub subject) {
 	u := w.unsettled[sub]
-	if u.gained == 0 {
-		return
-	}
-
-	// The ID of a pod depends on who reports it, a container can be renamed, and a StatefulSet uses its names again.
 	precedes := func(x *identity.Workload) bool { return !x.Since.After(u.at) }
-	isOld := func(x *identity.Workload) bool {
-		return precedes(x) && slices.ContainsFunc(u.old, func(o *identity.Workload) bool { return o.Name == x.Name || o.ID == x.ID })
-	}
-	replicas := w.replicasOf(s, sub)
-	if len(replicas) == 0 || slices.ContainsFunc(replicas, isOld) {
-		return
-	}
-
-	if !slices.ContainsFunc(replicas, precedes) {
+	if u.gained != 0 && !slices.ContainsFunc(w.replicasOf(s, sub), precedes) {
 		w.markUnused(sub)
 		w.unsettled[sub] = unsettled{firstUsed: u.firstUsed | u.gained, at: u.at}
-	} else if w.env.Now().Sub(u.at) < settleTime { // one that was reported late may be new, or end with the old ones
-		u.firstUsed |= u.gained
-		w.unsettled[sub] = u
 	}
 }
 
@@ -121,9 +123,27 @@ func (w *Watcher) noteUnsettled(c change, sub subject, workloads []*identity.Wor
 	if gained := protectionOf(c.after, sub, workloads...).active() &^ had; gained != 0 {
 		u := w.unsettled[sub]
 		u.gained, u.at = u.gained|gained, c.at
-		u.old = w.replicasOf(c.after, sub)
+
+		deleted := deletedFor(c, workloads)
+		if without := withValues(c.before, deleted); len(deleted) > 0 && without != nil {
+			u.freed |= gained & protectionOf(without, sub, workloads...).active()
+			u.deleted = slices.AppendSeq(u.deleted, maps.Keys(deleted))
+		}
 		w.unsettled[sub] = u
 	}
+}
+
+// deletedFor returns an empty value for each policy of some workloads that a change has deleted.
+func deletedFor(c change, workloads []*identity.Workload) map[api.PolicyName]string {
+	deleted := map[api.PolicyName]string{}
+	for _, x := range workloads {
+		for _, p := range c.before.Policies.Set.Applying(x) {
+			if c.after.Policies.Set.Find(p.Key()) == nil {
+				deleted[api.PolicyName(p.Key())] = ""
+			}
+		}
+	}
+	return deleted
 }
 
 // markUnused records what the old workloads of a stopped service have only just gained as unused.
@@ -141,12 +161,16 @@ func (w *Watcher) markUnused(sub subject) {
 
 // settleGains forgets the gains that their services have outlasted, and records those of the stopped ones as unused.
 func (w *Watcher) settleGains(running members) {
-	for sub, gain := range w.unsettled {
+	for sub := range w.unsettled {
 		if len(running[sub]) == 0 {
 			w.markUnused(sub)
 		}
-		if w.checked.Sub(gain.at) >= settleTime {
-			delete(w.unsettled, sub)
-		}
+		w.settleGain(sub, w.checked)
+	}
+}
+
+func (w *Watcher) settleGain(sub subject, now time.Time) {
+	if now.Sub(w.unsettled[sub].at) >= settleTime {
+		delete(w.unsettled, sub)
 	}
 }

@@ -19,14 +19,14 @@ type event struct {
 	next   []event // the events that may happen once it has, in any order
 }
 
-// rewriting returns the events with which the exemption of shop/db is deleted and created again. Others may follow the deletion.
-func (r *rig) rewriting(others ...event) event {
+// rewriting returns the events with which the exemption of shop/db is deleted and created again.
+func (r *rig) rewriting() event {
 	var finish func()
 	write := func(spec string) func() {
 		return func() { finish = r.beginMirror(func(p *desired.Plan) { r.planObject(p, "shop/db", spec) }) }
 	}
 	queued := func(next ...event) []event { return []event{{"the change is queued", func() { finish() }, next}} }
-	return event{"the rule is deleted", write(""), queued(append(others, event{"the rule returns", write(dbExemption), queued()})...)}
+	return event{"the rule is deleted", write(""), queued(event{"the rule returns", write(dbExemption), queued()})}
 }
 
 // podEnding returns the events with which the pod of shop/db is deleted. Its node may report the end after the API server.

@@ -10,8 +10,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/testkit/testseed"
 )
 
-// A quick reinstallation raises no alert in any order in which the new pod starts after the deletion of the rule is queued.
-// If the old pod keeps running, it has lost its protection.
+// A quick reinstallation raises no alert in any order. If the old pod keeps running, it has lost its protection.
 func TestReinstallationInAnyOrder(t *testing.T) {
 	seed := testseed.Get(t)
 	for run := range uint64(500) {
@@ -23,12 +22,12 @@ func TestReinstallationInAnyOrder(t *testing.T) {
 			r.run("shop/db")
 			r.expect()
 
-			random, rule := rand.New(rand.NewPCG(seed, run)), r.rewriting(r.podStarting())
+			random := rand.New(rand.NewPCG(seed, run))
 			if podStays := run%10 == 0; podStays {
-				r.interleave(random, rule)
+				r.interleave(random, r.rewriting(), r.podStarting())
 				r.expect("shop/db lost")
 			} else {
-				r.interleave(random, rule, r.podEnding())
+				r.interleave(random, r.rewriting(), r.podStarting(), r.podEnding())
 				r.expect()
 			}
 		})

@@ -239,6 +239,7 @@ func TestExemptionRacesWithItsPods(t *testing.T) {
 		r.Index.Upsert(pod)
 	}
 	lag := func(r *rig) { r.now = r.now.Add(time.Minute) } // without a check
+	exemptAsOther := func(r *rig) { r.object("shop/renamed", dbExemption) }
 	endLate := func(r *rig) { r.end("shop/dbx") }
 	linger := func(r *rig) { // the node reports the old pod after its object is gone
 		r.deleted = "shop"
@@ -278,6 +279,18 @@ func TestExemptionRacesWithItsPods(t *testing.T) {
 			steps{remove}, slices.Repeat(steps{check, reportLate}, 24), steps{check, exempt},
 		), []string{"shop/db lost"}},
 		{"the old pod has run without it", steps{remove, settle, endOld, startNew, exempt}, []string{"shop/db lost"}},
+		{"the new pod precedes the deletion of the rule", steps{endOld, startNew, check, remove, check, exempt}, nil},
+		{"the old pod is reported until after the rule", steps{startNew, remove, exempt, check, endOld}, nil},
+		{"the rule is renamed", steps{remove, check, exemptAsOther}, nil},
+		{"it is renamed twice", steps{
+			remove, exemptAsOther, check, func(r *rig) { r.object("shop/renamed", "") }, func(r *rig) { r.object("shop/third", dbExemption) },
+		}, nil},
+		{"another rule comes much later", steps{remove, settle, exemptAsOther}, []string{"shop/db lost"}},
+		{"another rule comes while the daemon lags", steps{remove, lag, exemptAsOther}, []string{"shop/db lost"}},
+		{"another rule follows an edit", steps{
+			func(r *rig) { r.object("shop/db", "podSelector: {matchLabels: {app: db}}, policyTypes: [Ingress]") }, check, exemptAsOther,
+		}, []string{"shop/db lost"}},
+		{"the rule comes while the daemon lags", steps{endOld, remove, check, startNew, check, lag, exempt}, []string{"shop/db lost"}},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			r := newRig(t, inKubernetes)

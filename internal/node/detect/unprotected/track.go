@@ -260,6 +260,7 @@ func (w *Watcher) observe(s *state.State, running members, now time.Time) {
 			continue
 		}
 		w.noteReplacement(s, sub)
+		w.settleGain(sub, now)              // no check does that while the daemon is not synchronized
 		w.yieldToExemption(s, sub, running) // it may select only the new workloads, or have been written while no daemon watched
 		r, known := w.records[sub]
 		active := protectionOf(s, sub, workloads...).active()
