@@ -80,7 +80,7 @@ func (p *player) loseThenDeploy(args []string) {
 	}
 	policies, s := c.policiesOf(args[0]), newService(args[0]+"/newcomer", []string{"tier=front"})
 	s.host = p.terminal
-	time.Sleep(newServiceDelay)
+	time.Sleep(unprotectedDelay) // see loseThenDelete
 
 	var isOpened bool
 	var alerts []lossAlert
