@@ -2,11 +2,14 @@ package dataplane
 
 import (
 	"errors"
+	"regexp"
+	"runtime"
 	"testing"
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/gossip"
+	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/desired"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/hostnet"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/netsetup"
@@ -85,4 +88,35 @@ func TestSlowDEL(t *testing.T) {
 	d.delete(w) // another DEL was first
 	d.attaching.Unlock()
 	<-done
+}
+
+// A workload whose namespace is gone leaves the table before it leaves the index. A DEL must not return in between.
+func TestDELWaitsForARemoval(t *testing.T) {
+	d := testManager(t)
+	d.index.Upsert(identity.Workload{ID: "web-1", Namespace: "shop", Name: "web-1", Local: true, Source: identity.SourceCNI})
+	d.attaching.Lock()
+	listed := startDEL(t, d, "web-1")
+	d.index.Withdraw("web-1", identity.SourceCNI)
+	d.attaching.Unlock()
+	if <-listed {
+		t.Error("the workload was still listed when its DEL returned")
+	}
+}
+
+// queuedDEL matches the stack of a goroutine that waits for a lock in Remove.
+var queuedDEL = regexp.MustCompile(`sync\.\(\*Mutex\)\.Lock\(.*\n.*\n.*\(\*Manager\)\.Remove\(`)
+
+// startDEL returns once a DEL has ended or waits for its turn. The channel tells whether any workload was listed at its end.
+func startDEL(t *testing.T, d *Manager, id string) <-chan bool {
+	t.Helper()
+	listed := make(chan bool, 1)
+	go func() {
+		d.Remove(t.Context(), id, "eth0", "DEL")
+		listed <- len(d.index.View().Workloads) > 0
+	}()
+	stacks := make([]byte, 1<<20)
+	wait.Until(t, "the DEL ends or waits", func() (any, bool) {
+		return "it still runs", len(listed) > 0 || queuedDEL.Match(stacks[:runtime.Stack(stacks, true)])
+	})
+	return listed
 }
