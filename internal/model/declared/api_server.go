@@ -7,6 +7,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
 )
 
 // apiServer is the client of webhooks and aggregated APIs.
@@ -56,7 +57,7 @@ func AddAPIServer(unseen []Dependency, edges []flow.Edge, v *identity.View, hook
 	return out
 }
 
-// awaited returns the pods that a Service will select once they have started, or else the last one that it selected. A policy
+// awaited returns the pods that a Service will select once they have started, and the last ones that it selected. A policy
 // that is written while a webhook moves to another node must admit the API server too.
 func awaited(v *identity.View, s *identity.KubeService) (out []*identity.Workload) {
 	for _, w := range v.In(s.Namespace) {
@@ -64,27 +65,51 @@ func awaited(v *identity.View, s *identity.KubeService) (out []*identity.Workloa
 			out = append(out, w)
 		}
 	}
-	if len(out) > 0 {
-		return out
-	}
 
-	for e := range v.EmptyPorts() {
-		if e.Service.Namespace == s.Namespace && e.Service.Name == s.Name && len(e.Former) > 0 && s.Selects(e.Former[0].Workload) {
-			return []*identity.Workload{e.Former[0].Workload}
+	recent := lastServices(v, s)
+	for service := range recent {
+		if w := v.StandIn(service); w != nil { // nil if it has just been forgotten
+			out = append(out, w)
 		}
 	}
 
-	// This daemon has not seen a pod since it started. A stand-in lacks the names of the ports.
-	var last time.Time
-	for _, r := range v.AllRemembered() {
-		if r.Namespace != s.Namespace || r.Last.Before(last) {
+	// A stand-in lacks the names of the ports, and the labels that vary.
+	for e := range v.EmptyPorts() {
+		if e.Service.Namespace != s.Namespace || e.Service.Name != s.Name {
 			continue
 		}
-		if w := v.StandIn(r.Service()); w != nil && s.Selects(w) { // nil if it has just been forgotten
-			out, last = []*identity.Workload{w}, r.Last
+		for i, b := range e.Former {
+			if (i == 0 || recent[b.Workload.Service]) && s.Selects(b.Workload) {
+				out = append(out, b.Workload)
+			}
 		}
 	}
 	return out
+}
+
+// sameEnd is above the precision of [identity.Remembered.Last].
+const sameEnd = 2 * time.Hour
+
+// lastServices returns the services that were the last to run behind a Service. A job of the same chart may have its labels and
+// run later, so it displaces none.
+func lastServices(v *identity.View, s *identity.KubeService) map[identity.Service]bool {
+	var last time.Time
+	var selected []*identity.Remembered
+	for _, r := range v.AllRemembered() {
+		if r.Namespace == s.Namespace && s.Selects(&identity.Workload{Namespace: r.Namespace, Labels: r.Labels}) {
+			if selected = append(selected, r); !r.Runs {
+				last = ordered.Later(last, r.Last)
+			}
+		}
+	}
+
+	recent := map[identity.Service]bool{}
+	for _, r := range selected {
+		if last.Sub(r.Last) < sameEnd {
+			recent[r.Service()] = true
+		}
+	}
+	return recent
 }
 
 // calledOnControlPlane returns the ports, as keys without a client, that a node of the API server called on its own pods.
