@@ -137,16 +137,17 @@ func (dp *Manager) extend(w *workload, record store.Workload) error {
 // Remove removes a workload, or one of its interfaces. An unknown container is not an error, because a DEL may be
 // repeated, be late, or arrive after the state was lost.
 func (dp *Manager) Remove(ctx context.Context, id, ifname, cause string) {
-	if w := dp.lookup(id); w != nil {
-		w.leaving.Add(1)
-		defer w.leaving.Add(-1)
+	known := dp.lookup(id)
+	if known != nil {
+		known.leaving.Add(1)
+		defer known.leaving.Add(-1)
 	}
 
 	// An unknown workload needs the lock too: it leaves the table before its removal is complete.
 	dp.attaching.Lock()
 	defer dp.attaching.Unlock()
-	w := dp.lookup(id) // it may have been removed or replaced during the wait for the lock
-	if w == nil {
+	w := dp.lookup(id)            // it may have been removed or replaced during the wait for the lock
+	if w == nil || known == nil { // a restarted container keeps its ID, and its ADD may have overtaken a late DEL
 		return
 	}
 	if remaining, stillAttached := w.without(ifname); stillAttached {
