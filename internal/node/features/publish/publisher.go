@@ -192,7 +192,7 @@ func (p *Publisher) updateSurvey(ctx context.Context, absent int) {
 		objects:     digestOf([]any{routes, webhooks}).sum,
 	}
 
-	running := lastingServices(p.Index.View())
+	running := p.coveredServices(p.Index.View())
 	changed := current != p.extent
 	for s := range running { // only a running workload tells what it declares and listens on
 		changed = changed || !p.running[s]
@@ -207,11 +207,17 @@ func (p *Publisher) updateSurvey(ctx context.Context, absent int) {
 	p.running = running
 }
 
-// lastingServices returns the services that run now, except for jobs, which come and go all the time.
-func lastingServices(v *identity.View) map[identity.Service]bool {
+// coveredServices returns the services that run now, and the jobs that ran during an earlier survey. Jobs come and go all the
+// time, so only one run of each makes a survey due.
+func (p *Publisher) coveredServices(v *identity.View) map[identity.Service]bool {
 	out := map[identity.Service]bool{}
+	for s := range p.running {
+		if r := v.Remembered(s); r != nil && r.Runs {
+			out[s] = true
+		}
+	}
 	for _, w := range v.Workloads {
-		if r := v.Remembered(w.Service); runs(w) && r != nil && !r.Runs {
+		if runs(w) {
 			out[w.Service] = true
 		}
 	}

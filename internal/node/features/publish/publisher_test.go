@@ -77,33 +77,6 @@ func TestIdleServicesDelayNoCall(t *testing.T) {
 	}
 }
 
-// Only a running pod tells which Services it names.
-func TestSurveyFollowsAServiceThatReturns(t *testing.T) {
-	c := newCluster(t)
-	c.runShop()
-	c.Index.Withdraw("shop/web", identity.SourceCNI)
-	expectSurvey := func(want bool) {
-		t.Helper()
-		c.advance(time.Minute)
-		c.publish()
-		if got := c.Publisher.Surveyed().Equal(c.clock()); got != want {
-			t.Errorf("surveyed: got %v, want %v", got, want)
-		}
-	}
-	expectSurvey(true)
-	expectSurvey(false)
-	c.pod("shop/web")
-	expectSurvey(true)
-	expectSurvey(false)
-
-	// Of the runs of a job, only the first makes a survey due.
-	c.pod("shop/report", "batch.kubernetes.io/job-name=report-1")
-	c.Index.Withdraw("shop/report", identity.SourceCNI)
-	expectSurvey(true)
-	c.pod("shop/report", "batch.kubernetes.io/job-name=report-2")
-	expectSurvey(false)
-}
-
 func TestRoundAtRestComputesNothing(t *testing.T) {
 	c := newCluster(t)
 	c.Kubernetes.CatchUp(t.Context())

@@ -42,8 +42,8 @@ type ServiceReport struct {
 	OnlyRestarted bool `json:",omitempty"` // each start that was seen is a restart, of a container whose first start was not
 }
 
-// A Survey is what the nodes and the Kubernetes API have answered. It has nothing that follows from workloads or edges, so it
-// can be kept while those change.
+// A Survey is what the nodes and the Kubernetes API have answered. Nothing in it is inferred from workloads or edges, so it
+// can be kept while those change. Its gaps are those at the time of the answers.
 type Survey struct {
 	Services   map[identity.Service]ServiceReport
 	CronJobs   []identity.Workload // one for each
