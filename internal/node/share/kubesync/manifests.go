@@ -24,6 +24,9 @@ const (
 	// definitionsAge and definitionsWait apply to CustomResourceDefinitions, which can take many megabytes.
 	definitionsAge  = 10 * time.Minute
 	definitionsWait = 10 * time.Second
+
+	// maxKeptReferences limits the references that outlast failed lists, which add up until one succeeds.
+	maxKeptReferences = 10_000
 )
 
 // declarations is all that is kept of pod specifications. Environment values and arguments are discarded.
@@ -38,7 +41,6 @@ type manifestCache struct {
 	fetched time.Time
 	result  declarations
 	err     error
-	certain []declared.Reference      // of the last result without an error
 	covered map[identity.Service]bool // the services of this node at the last call of expireFor
 }
 
@@ -141,13 +143,12 @@ func (c *manifestCache) get(ctx context.Context, age, wait time.Duration, fetch 
 	if time.Since(c.fetched) > age {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), wait) // later callers share the result
 		defer cancel()
+		known := c.result.references[:min(len(c.result.references), maxKeptReferences)]
 		c.result, c.err = fetch(ctx)
 		c.fetched = time.Now()
-		if c.err == nil {
-			c.certain = c.result.references
-		} else {
-			added := slices.DeleteFunc(c.result.references, func(r declared.Reference) bool { return slices.Contains(c.certain, r) })
-			c.result.references = slices.Concat(c.certain, added)
+		if c.err != nil {
+			added := slices.DeleteFunc(c.result.references, func(r declared.Reference) bool { return slices.Contains(known, r) })
+			c.result.references = slices.Concat(known, added)
 		}
 	}
 	return c.result, c.err

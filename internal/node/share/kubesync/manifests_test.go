@@ -20,7 +20,7 @@ func TestFailedListRemovesNoReference(t *testing.T) {
 	}{
 		{[]uint16{1, 2}, nil, []uint16{1, 2}},
 		{[]uint16{2, 3}, failure, []uint16{1, 2, 3}},
-		{nil, failure, []uint16{1, 2}},
+		{nil, failure, []uint16{1, 2, 3}},
 		{[]uint16{3}, nil, []uint16{3}},
 	} {
 		result, err := cache.get(t.Context(), -1, time.Minute, func(context.Context) (out declarations, _ error) {
