@@ -58,7 +58,7 @@ func (m *registry) note(w sighting, now time.Time, living func() map[Service]boo
 	}
 	m.noteOwner(w.Workload)
 	old := m.of(w.Service)
-	next := Remembered{Namespace: w.Service.Namespace, Name: w.Service.Name, Unmerged: true}
+	next := Remembered{Namespace: w.Service.Namespace, Name: w.Service.Name, Unmerged: true, first: w.Since}
 	if old != nil {
 		next = *old
 	}

@@ -42,8 +42,13 @@ type Remembered struct {
 	Declared  []ContainerPort `json:"declared,omitempty"` // see [View.DeclaredPorts]
 	Listening []ContainerPort `json:"listening,omitempty"`
 
-	template uint64 // the key in registry.byTemplate
+	template uint64    // the key in registry.byTemplate
+	first    time.Time // see First
 }
+
+// First returns approximately when the first workload of the service appeared. It is zero if the service was restored from
+// the store.
+func (r *Remembered) First() time.Time { return r.first }
 
 // Service returns the service's name.
 func (r *Remembered) Service() Service { return Service{r.Namespace, r.Name} }
@@ -120,7 +125,7 @@ func (ix *Index) Hear(r Remembered) {
 	ix.mu.Lock()
 	defer ix.mu.Unlock()
 	if known := ix.registry.of(r.Service()); known == nil {
-		r.Unmerged = true
+		r.Unmerged, r.first = true, r.LabelsSince
 		r.findSuccessor()
 		ix.registry.put(&r, ix.living)
 	} else if r.Stateful {

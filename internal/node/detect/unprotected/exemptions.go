@@ -59,10 +59,12 @@ func (w *Watcher) unusedBy(s *state.State, sub subject) parts {
 	r, u := w.records[sub], w.unsettled[sub]
 	unused := r.Unused | r.Parts&u.firstUsed
 
-	// An exemption may be renamed, or installed again with new pods. If it returns for an old pod, its deletion was reverted.
+	// An exemption may be renamed, or installed again with new pods, which can reach the daemon before its deletion does. If it
+	// returns for an old pod, the deletion was reverted.
+	isOld := func(x *identity.Workload) bool { return u.at.Sub(x.Since) >= settleTime }
 	hasReturned := func(name api.PolicyName) bool { return textIn(s.Policies.Set, name) != "" }
 	isRenamed := len(u.deleted) > 0 && !slices.ContainsFunc(u.deleted, hasReturned)
-	if u.freed != 0 && (isRenamed || !slices.ContainsFunc(w.replicasOf(s, sub), wasOldAt(u.at))) {
+	if u.freed != 0 && (isRenamed || !slices.ContainsFunc(w.replicasOf(s, sub), isOld)) {
 		unused |= r.Parts & u.freed
 	}
 	return unused
@@ -81,7 +83,8 @@ type unsettled struct {
 // noteFirstUse notes that some workloads run with unused parts. A node may still report a pod after its object is gone.
 func (w *Watcher) noteFirstUse(s *state.State, sub subject, used parts, now time.Time) {
 	u := w.unsettled[sub]
-	if recent := slices.DeleteFunc(w.replicasOf(s, sub), wasOldAt(w.records[sub].Since)); len(recent) > 0 {
+	isNew := func(x *identity.Workload) bool { return x.Since.After(w.records[sub].Since) }
+	if slices.ContainsFunc(w.replicasOf(s, sub), isNew) {
 		u.firstUsed |= used
 	} else {
 		gained := used &^ u.firstUsed // otherwise each replacement of the pods would prolong the gain
@@ -89,12 +92,6 @@ func (w *Watcher) noteFirstUse(s *state.State, sub subject, used parts, now time
 	}
 	u.at = now
 	w.unsettled[sub] = u
-}
-
-// wasOldAt returns a test for the workloads that cannot belong to an installation at some time. Pods and policies reach the
-// daemon in any order.
-func wasOldAt(t time.Time) func(*identity.Workload) bool {
-	return func(x *identity.Workload) bool { return t.Sub(x.Since) >= settleTime }
 }
 
 // replicasOf returns all running workloads of a service, also those that members omits.
@@ -124,6 +121,9 @@ func (w *Watcher) noteUnsettled(c change, sub subject, workloads []*identity.Wor
 		u := w.unsettled[sub]
 		u.gained, u.at = u.gained|gained, c.at
 
+		if isDecided(c.before, sub.Service) && !hasOwnMode(c.after, sub.Service) {
+			u.freed |= gained
+		}
 		deleted := deletedFor(c, workloads)
 		if without := withValues(c.before, deleted); len(deleted) > 0 && without != nil {
 			u.freed |= gained & protectionOf(without, sub, workloads...).active()

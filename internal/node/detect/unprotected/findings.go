@@ -210,8 +210,12 @@ func (w *Watcher) examineLoss(ctx context.Context, s *state.State, running membe
 
 // isDecided reports whether a mode that blocks nothing was set for a service itself.
 func isDecided(s *state.State, service identity.Service) bool {
-	mode := s.Modes.Resolve(service)
-	return mode.Mode != policy.Enforce && mode.Source >= state.FromAnnotation && mode.Source != state.FromAll
+	return s.Modes.Resolve(service).Mode != policy.Enforce && hasOwnMode(s, service)
+}
+
+func hasOwnMode(s *state.State, service identity.Service) bool {
+	source := s.Modes.Resolve(service).Source
+	return source >= state.FromAnnotation && source != state.FromAll
 }
 
 // beginWait notes that a subject runs with a difference.

@@ -20,7 +20,7 @@ func (w *Watcher) newcomersAmong(ctx context.Context, l loss, restricted []findi
 	earliest := l.began().Add(-sameCause)
 	for _, f := range restricted {
 		known, untried := l.state.View.Remembered(f.Service), f.lost&^f.now.active()&^w.records[f.subject].Parts
-		isNew := known != nil && !known.LabelsSince.Before(earliest) && untried != 0
+		isNew := known != nil && !known.First().Before(earliest) && untried != 0
 		if isNew && !w.wasExpected(l, f.workloads[0]) && w.hasFuture(ctx, l.state, known) {
 			list = append(list, f)
 		}

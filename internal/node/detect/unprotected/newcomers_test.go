@@ -1,6 +1,7 @@
 package unprotected_test
 
 import (
+	"fmt"
 	"testing"
 	"time"
 
@@ -14,7 +15,7 @@ func TestUndoSparesNewServices(t *testing.T) {
 	const (
 		own     = "podSelector: {matchLabels: {app: db}}, policyTypes: [Ingress], ingress: [{ports: [{port: 80}]}]"
 		undo    = "restore it: bulkhead undo "
-		cutOff  = "could cut off the newly deployed shop/db, so protect only the services of this alert: "
+		cutOff  = "could cut off the newly deployed shop/db; instead, run: "
 		protect = cutOff + "bulkhead protect shop/web;"
 	)
 	loseRule := func(r *rig) { r.object("shop/closed", ""); r.pass(time.Minute) }
@@ -27,7 +28,9 @@ func TestUndoSparesNewServices(t *testing.T) {
 		end(r)
 	}
 	runJob := func(r *rig) {
-		r.withoutAddress(func(x *identity.Workload) { x.Labels["batch.kubernetes.io/job-name"] = "db-1" })
+		run := fmt.Sprint("db-", r.now.Unix())
+		r.withoutAddress(func(x *identity.Workload) { x.ID, x.Name, x.Labels["batch.kubernetes.io/job-name"] = run, run, run })
+		r.pass(time.Minute)
 	}
 	rollOut := func(r *rig) { r.setLabels(identity.Labels{"app": "db", "version": "2"}) }
 
@@ -38,11 +41,12 @@ func TestUndoSparesNewServices(t *testing.T) {
 		want  string
 	}{
 		{"it follows the default deny", steps{loseRule, deploy}, protect},
-		{"it follows the mode", steps{loseMode, deploy}, cutOff + "bulkhead mode shop/web enforce;"},
+		{"it follows the mode", steps{loseMode, deploy}, cutOff + "bulkhead mode shop/web enforce; a mode for one service"},
 		{"it is created just before the loss", steps{func(r *rig) { r.withoutAddress() }, loseRule, deploy}, protect},
 		{"its policy has never been enforced", steps{loseMode, write(own), deploy}, cutOff},
 		{"it is scaled to zero", steps{loseRule, deploy, scaleToZero}, protect},
 		{"it is a job that ends before a check", steps{loseRule, runJob}, protect},
+		{"such a job has also run before", steps{runJob, loseRule, runJob}, undo},
 		{"it has ended for good", steps{loseRule, deploy, end}, undo},
 		{"its policy precedes the loss", steps{write(own), loseMode, deploy}, undo},
 		{"it is in another namespace", steps{loseRule, func(r *rig) { r.run("ops/db") }}, undo},

@@ -32,8 +32,7 @@ func (w *Watcher) adviseRestoring(ctx context.Context, a *alert.Alert, s *state.
 			lead += " and end the other losses"
 		}
 	case len(against.newcomers) > 0:
-		lead = "restoring the earlier state could cut off the newly deployed " + namesOf(words, against.newcomers) +
-			", so protect only the services of this alert"
+		lead = "restoring the earlier state could cut off the newly deployed " + namesOf(words, against.newcomers) + "; instead, run"
 	case hasPurpose(list, advice.Protect):
 		lead = w.whyProtect(s, group, by, hasPurpose(list, advice.Enforce))
 		if hasPurpose(list, advice.Undo) {
@@ -57,7 +56,9 @@ func (w *Watcher) adviseRestoring(ctx context.Context, a *alert.Alert, s *state.
 		a.Advice += "; if the mode does not return with the labels, this alert then suggests the command that sets it"
 	}
 	if hasPurpose(list, advice.Enforce) && w.env.Config.Kubernetes != nil {
-		a.Advice += "; if a commit has lowered the mode, revert that commit instead"
+		if len(against.newcomers) == 0 {
+			a.Advice += "; if a commit has lowered the mode, revert that commit instead"
+		}
 		if slices.ContainsFunc(group, w.hadModeOfNamespace) {
 			a.Advice += "; a mode for one service does not restore the label of its Namespace, which stopped and new services may need"
 		}
