@@ -7,6 +7,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/naming"
 	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
 )
 
@@ -40,8 +41,8 @@ func AddAPIServer(unseen []Dependency, edges []flow.Edge, v *identity.View, hook
 				continue
 			}
 			selected := v.Behind(s.Namespace, s.Name)
-			if isHook && len(selected) == 0 {
-				selected = awaited(v, s)
+			if isHook {
+				selected = hookPods(v, s)
 			}
 			for _, k := range targetsAmong(selected, v, s, p, apiServer) {
 				port := serverPort(k)
@@ -57,13 +58,18 @@ func AddAPIServer(unseen []Dependency, edges []flow.Edge, v *identity.View, hook
 	return out
 }
 
-// awaited returns the pods that a Service will select once they have started, and the last ones that it selected. A policy
-// that is written while a webhook moves to another node must admit the API server too.
-func awaited(v *identity.View, s *identity.KubeService) (out []*identity.Workload) {
+// hookPods returns the pods that the Service of a webhook selects, including those that have not started. If none runs, it adds
+// the last ones. A policy that is written while a webhook moves to another node must admit the API server too.
+func hookPods(v *identity.View, s *identity.KubeService) (out []*identity.Workload) {
+	serves := func(w *identity.Workload) bool { return s.Selects(w) && naming.JobName(w.Labels) == "" }
 	for _, w := range v.In(s.Namespace) {
-		if s.Selects(w) {
+		if serves(w) {
 			out = append(out, w)
 		}
+	}
+	running := v.Behind(s.Namespace, s.Name)
+	if out = append(out, running...); slices.ContainsFunc(running, serves) {
+		return out
 	}
 
 	recent := lastServices(v, s)
@@ -79,7 +85,7 @@ func awaited(v *identity.View, s *identity.KubeService) (out []*identity.Workloa
 			continue
 		}
 		for i, b := range e.Former {
-			if (i == 0 || recent[b.Workload.Service]) && s.Selects(b.Workload) {
+			if (i == 0 || recent[b.Workload.Service]) && serves(b.Workload) {
 				out = append(out, b.Workload)
 			}
 		}
@@ -90,8 +96,8 @@ func awaited(v *identity.View, s *identity.KubeService) (out []*identity.Workloa
 // sameEnd is above the precision of [identity.Remembered.Last].
 const sameEnd = 2 * time.Hour
 
-// lastServices returns the services that were the last to run behind a Service. A job of the same chart may have its labels and
-// run later, so it displaces none.
+// lastServices returns the services that were the last to run behind a Service. A job of the same chart may have its labels, so
+// jobs count only if there is nothing else.
 func lastServices(v *identity.View, s *identity.KubeService) map[identity.Service]bool {
 	var last time.Time
 	var selected []*identity.Remembered
@@ -105,7 +111,7 @@ func lastServices(v *identity.View, s *identity.KubeService) map[identity.Servic
 
 	recent := map[identity.Service]bool{}
 	for _, r := range selected {
-		if last.Sub(r.Last) < sameEnd {
+		if last.IsZero() || !r.Runs && last.Sub(r.Last) < sameEnd {
 			recent[r.Service()] = true
 		}
 	}

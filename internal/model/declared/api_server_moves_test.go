@@ -35,15 +35,15 @@ func (c *hookCluster) end(name string) {
 	c.View()
 }
 
-func (c *hookCluster) expectAdmitted(t *testing.T, want string) {
+func (c *hookCluster) expectAdmitted(t *testing.T, want ...string) {
 	t.Helper()
 	var got []string
 	hook := Reference{Service: identity.Service{Namespace: "shop", Name: "hook"}, Port: 443}
 	for _, d := range AddAPIServer(nil, nil, c.View(), []Reference{hook}) {
 		got = append(got, d.Server.Service.Name)
 	}
-	if !slices.Contains(got, want) {
-		t.Errorf("the API server may call %v, want %s", got, want)
+	if !slices.Equal(got, want) {
+		t.Errorf("the API server may call %v, want %v", got, want)
 	}
 }
 
@@ -58,8 +58,7 @@ func TestWebhookWithCanaryMoves(t *testing.T) {
 	c.start("canary", "https", 9443, "track")
 	c.end("stable")
 	c.end("canary")
-	c.expectAdmitted(t, "stable")
-	c.expectAdmitted(t, "canary")
+	c.expectAdmitted(t, "canary", "stable")
 }
 
 // The Jobs of a chart often have the labels that its Service selects.
@@ -98,4 +97,20 @@ func TestUnreadyWebhookMoves(t *testing.T) {
 	c.expectAdmitted(t, "hook")
 	c.end("hook")
 	c.expectAdmitted(t, "hook")
+}
+
+func TestWebhookMovesWhileAnotherPodRuns(t *testing.T) {
+	c := newHookCluster(numberedHook)
+	c.start("canary", "https", 9443, "track")
+	c.Upsert(identity.Workload{ID: "stable", Namespace: "shop", Name: "stable-0", Service: identity.Service{Namespace: "shop", Name: "stable"},
+		Labels: identity.Labels{"app": "hook"}, Source: identity.SourceKube})
+	c.expectAdmitted(t, "canary", "stable")
+}
+
+func TestWebhookMovesWhileAJobRuns(t *testing.T) {
+	c := newHookCluster(numberedHook)
+	c.start("hook", "https", 9443, "track")
+	c.start("certgen", "", 0, "job-name")
+	c.end("hook")
+	c.expectAdmitted(t, "certgen", "hook")
 }
