@@ -146,8 +146,10 @@ func (dp *Manager) Remove(ctx context.Context, id, ifname, cause string) {
 	// An unknown workload needs the lock too: it leaves the table before its removal is complete.
 	dp.attaching.Lock()
 	defer dp.attaching.Unlock()
-	w := dp.lookup(id)            // it may have been removed or replaced during the wait for the lock
-	if w == nil || known == nil { // a restarted container keeps its ID, and its ADD may have overtaken a late DEL
+
+	// During the wait, it may have been removed, or replaced by the next run of a container, which keeps its ID.
+	w := dp.lookup(id)
+	if w == nil || known == nil || w.cookie != known.cookie {
 		return
 	}
 	if remaining, stillAttached := w.without(ifname); stillAttached {

@@ -121,17 +121,29 @@ func startDEL(t *testing.T, d *Manager, id string) <-chan bool {
 	return listed
 }
 
-// A restarted container keeps its ID. A late DEL of its earlier run must not remove it.
+// A restarted container keeps its ID. A DEL of its earlier run, known or not, must not remove it.
 func TestLateDELSparesTheNextRun(t *testing.T) {
-	d := testManager(t)
-	d.attaching.Lock() // the ADD of the next run, which has not reached the table
-	ended := startDEL(t, d, "web-1")
-	w := d.prepare(store.Workload{ID: "web-1", Namespace: "shop", Name: "web-1", Cookie: 2, Interfaces: []store.Interface{{Name: "eth0"}}})
-	go func() { <-w.ctx.Done(); close(w.done) }() // instead of its routine
-	defer w.end(errRemoved)
-	d.attaching.Unlock()
-	<-ended
-	if d.lookup("web-1") != w {
-		t.Error("the DEL removed a workload that was added after it had arrived")
+	for _, isKnown := range []bool{false, true} {
+		d := testManager(t)
+		run := func(cookie uint64) *workload {
+			w := d.prepare(store.Workload{ID: "web-1", Namespace: "shop", Name: "web-1", Cookie: cookie, Interfaces: []store.Interface{{Name: "eth0"}}})
+			go func() { <-w.ctx.Done(); close(w.done) }() // instead of its routine
+			t.Cleanup(func() { w.end(errRemoved) })
+			return w
+		}
+		if isKnown {
+			run(1)
+		}
+
+		d.attaching.Lock() // the ADD of the next run
+		ended := startDEL(t, d, "web-1")
+		if isKnown {
+			d.dropWorkload(d.lookup("web-1"), "replaced", false)
+		}
+		next := run(2)
+		d.attaching.Unlock()
+		if <-ended; d.lookup("web-1") != next {
+			t.Errorf("known: %v; the DEL removed a workload that was added after it had arrived", isKnown)
+		}
 	}
 }
