@@ -63,8 +63,8 @@ type Publisher struct {
 
 	survey   *observe.Survey
 	surveyed time.Time
-	extent   extent                    // before that survey
-	running  map[identity.Service]bool // likewise
+	extent   extent           // before that survey
+	running  map[covered]bool // likewise
 	counted  edgeCount
 	lookedUp map[string][]string
 }
@@ -207,18 +207,24 @@ func (p *Publisher) updateSurvey(ctx context.Context, absent int) {
 	p.running = running
 }
 
+// covered is a service whose pods a survey has seen. A Deployment and its migration may be one service, and declare different things.
+type covered struct {
+	identity.Service
+	isJob bool
+}
+
 // coveredServices returns the services that run now, and the jobs that ran during an earlier survey. Jobs come and go all the
 // time, so only one run of each makes a survey due.
-func (p *Publisher) coveredServices(v *identity.View) map[identity.Service]bool {
-	out := map[identity.Service]bool{}
+func (p *Publisher) coveredServices(v *identity.View) map[covered]bool {
+	out := map[covered]bool{}
 	for s := range p.running {
-		if r := v.Remembered(s); r != nil && r.Runs {
+		if s.isJob && v.Remembered(s.Service) != nil {
 			out[s] = true
 		}
 	}
 	for _, w := range v.Workloads {
-		if runs(w) {
-			out[w.Service] = true
+		if r := v.Remembered(w.Service); runs(w) {
+			out[covered{w.Service, r != nil && r.Runs}] = true
 		}
 	}
 	return out

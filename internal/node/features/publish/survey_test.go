@@ -62,3 +62,14 @@ func TestSurveyFollowsAServiceWithAJob(t *testing.T) {
 	c.Index.Withdraw("migrate", identity.SourceKube)
 	c.expectSurvey(true)
 }
+
+func TestSurveyFollowsADeploymentAfterItsMigration(t *testing.T) {
+	c := newCluster(t)
+	c.runShop()
+	c.pod("shop/report", "batch.kubernetes.io/job-name=report-migrate")
+	c.expectSurvey(true)
+	c.Index.Withdraw("shop/report", identity.SourceCNI)
+	c.expectSurvey(false)
+	c.pod("shop/report", "pod-template-hash=5d8f7c9b6")
+	c.expectSurvey(true)
+}
