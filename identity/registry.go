@@ -58,9 +58,12 @@ func (m *registry) note(w sighting, now time.Time, living func() map[Service]boo
 	}
 	m.noteOwner(w.Workload)
 	old := m.of(w.Service)
-	next := Remembered{Namespace: w.Service.Namespace, Name: w.Service.Name, Unmerged: true, first: w.Since}
+	next := Remembered{Namespace: w.Service.Namespace, Name: w.Service.Name, Unmerged: true}
 	if old != nil {
 		next = *old
+	}
+	if next.LabelsSince.IsZero() || now.Sub(next.Last) >= pastWindow { // at most its name is known, or it has been gone for long
+		next.first = w.Since
 	}
 	next.learnLabels(w.Workload, w.before, now)
 	next.learnOtherNames(w.Workload)

@@ -6,6 +6,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
+	"github.com/bulkhead-firewall/bulkhead/internal/naming"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -42,7 +43,8 @@ func (w *Watcher) wasExpected(l loss, x *identity.Workload) bool {
 
 // hasFuture is false for a service that neither runs nor will run again, such as a pod with which a user has examined the loss.
 func (w *Watcher) hasFuture(ctx context.Context, s *state.State, known *identity.Remembered) bool {
-	if known.Runs || len(w.replicasOf(s, subject{Service: known.Service()})) > 0 {
+	hasOtherController := naming.HasControllerLabels(known.Labels) && !hasTemplate(&identity.Workload{Labels: known.Labels})
+	if known.Runs || hasOtherController || len(w.replicasOf(s, subject{Service: known.Service()})) > 0 {
 		return true
 	}
 	read := w.controllersIn(ctx, s, known.Namespace)

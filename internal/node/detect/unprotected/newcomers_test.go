@@ -32,6 +32,18 @@ func TestUndoSparesNewServices(t *testing.T) {
 		r.withoutAddress(func(x *identity.Workload) { x.ID, x.Name, x.Labels["batch.kubernetes.io/job-name"] = run, run, run })
 		r.pass(time.Minute)
 	}
+	hear := func(r *rig) { r.Index.Hear(identity.Remembered{Namespace: "shop", Name: "db", Last: r.now}) }
+	recall := func(r *rig) {
+		longAgo := r.now.Add(-90 * 24 * time.Hour)
+		r.Index.Remember([]identity.Remembered{{Namespace: "shop", Name: "db", Last: longAgo, LabelsSince: longAgo}})
+	}
+	runWith := func(label string) func(*rig) {
+		return func(r *rig) {
+			r.withoutAddress(func(x *identity.Workload) { x.ID, x.Local, x.Labels[label] = "shop/db", true, "5d8f7c9b6" })
+			r.pass(time.Minute)
+			r.Index.Withdraw("shop/db", identity.SourceKube)
+		}
+	}
 	rollOut := func(r *rig) { r.setLabels(identity.Labels{"app": "db", "version": "2"}) }
 
 	type steps = []func(*rig)
@@ -46,6 +58,10 @@ func TestUndoSparesNewServices(t *testing.T) {
 		{"its policy has never been enforced", steps{loseMode, write(own), deploy}, cutOff},
 		{"it is scaled to zero", steps{loseRule, deploy, scaleToZero}, protect},
 		{"it is a job that ends before a check", steps{loseRule, runJob}, protect},
+		{"it is heard of before its pod", steps{loseRule, hear, deploy}, protect},
+		{"it was removed long ago", steps{recall, loseRule, deploy}, protect},
+		{"a Rollout is scaled to zero", steps{loseRule, runWith("rollouts-pod-template-hash")}, protect},
+		{"its Deployment is deleted", steps{loseRule, runWith("pod-template-hash")}, undo},
 		{"such a job has also run before", steps{runJob, loseRule, runJob}, undo},
 		{"it has ended for good", steps{loseRule, deploy, end}, undo},
 		{"its policy precedes the loss", steps{write(own), loseMode, deploy}, undo},
