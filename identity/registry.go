@@ -63,7 +63,7 @@ func (m *registry) note(w sighting, now time.Time, living func() map[Service]boo
 		next = *old
 	}
 	if next.LabelsSince.IsZero() || now.Sub(next.Last) >= pastWindow { // at most its name is known, or it has been gone for long
-		next.first = w.Since
+		next.first = cmp.Or(w.Since, now) // a pod has no start until a node has accepted it
 	}
 	next.learnLabels(w.Workload, w.before, now)
 	next.learnOtherNames(w.Workload)

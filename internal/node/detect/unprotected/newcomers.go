@@ -20,9 +20,14 @@ func (w *Watcher) newcomersAmong(ctx context.Context, l loss, restricted []findi
 
 	earliest := l.began().Add(-sameCause)
 	for _, f := range restricted {
-		known, untried := l.state.View.Remembered(f.Service), f.lost&^f.now.active()&^w.records[f.subject].Parts
-		isNew := known != nil && !known.First().Before(earliest) && untried != 0
-		if isNew && !w.wasExpected(l, f.workloads[0]) && w.hasFuture(ctx, l.state, known) {
+		known, r, gained := l.state.View.Remembered(f.Service), w.records[f.subject], f.lost&^f.now.active()
+		if known == nil {
+			continue
+		}
+
+		isNew := gained&^r.Parts != 0 && !known.First().Before(earliest)
+		hasReturned := gained&r.Unused != 0 && len(w.replicasOf(l.state, f.subject)) > 0
+		if (isNew || hasReturned) && !w.wasExpected(l, f.workloads[0]) && w.hasFuture(ctx, l.state, known) {
 			list = append(list, f)
 		}
 	}

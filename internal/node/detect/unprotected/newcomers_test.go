@@ -2,6 +2,7 @@ package unprotected_test
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -10,6 +11,26 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 )
+
+// The service has gained the restored protection while it was stopped, and its own alert is not due yet.
+func TestUndoSparesAServiceThatIsDeployedAgain(t *testing.T) {
+	r := newRig(t, inKubernetes)
+	r.run("shop/web shop/db")
+	r.expect()
+	r.end("shop/db")
+	r.object("shop/closed", closedShop)
+	r.label("shop", enforce)
+	r.expect()
+	r.object("shop/closed", "")
+	r.expect("shop/web lost", "bulkhead undo")
+
+	r.run("shop/db")
+	for _, text := range r.adviceFor("shop/web") {
+		if strings.Contains(text, "bulkhead undo") {
+			t.Errorf("got %q, want no undo", text)
+		}
+	}
+}
 
 func TestUndoSparesNewServices(t *testing.T) {
 	const (
