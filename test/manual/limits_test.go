@@ -35,6 +35,7 @@ var limits = []struct{ dir, name, unit, what, then string }{
 	{"internal/node", "maxShadowEdges", "", "differing calls kept for one shadow", "counted only"},
 	{"internal/node", "maxTaps", "", "connections whose protocol is read at once", "not read"},
 	{"internal/node", "maxUnsentBytes", "bytes", "alerts that wait for one receiver", "the oldest is lost, and counted"},
+	{"internal/node/share/kubesync", "maxKeptReferences", "", "webhooks and declared calls that are kept while the Kubernetes API fails to list them", "further ones are missing until a list succeeds"},
 	{"internal/node", "alertsKept", "", "alerts that a node lists", "the oldest is removed; the alert log has it"},
 	{"gossip", "maxStatesBytes", "bytes", "workloads of the other nodes, and separately their [calls](cluster.md#shared-calls)", "further ones are refused, with an alert"},
 	{"gossip", "maxNodes", "", "members of a cluster", "refused"},
