@@ -30,6 +30,7 @@ func TestUndoSparesAServiceThatIsDeployedAgain(t *testing.T) {
 			t.Errorf("got %q, want no undo", text)
 		}
 	}
+	r.expect("the missing policies are untried for shop/db and could block calls, so write new ones: bulkhead protect shop/db shop/web;")
 }
 
 func TestUndoSparesNewServices(t *testing.T) {

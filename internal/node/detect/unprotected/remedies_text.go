@@ -79,6 +79,7 @@ func hasPurpose(list []advice.Advice, p advice.Purpose) bool {
 func (w *Watcher) whyProtect(s *state.State, group []finding, by culprits, enforcesOthers bool) string {
 	needsPolicy := func(f finding) bool { return f.lost&^f.now.written != 0 }
 	isUntried := func(f finding) bool { return w.records[f.subject].Untried }
+	unused := slices.DeleteFunc(slices.Clone(group), func(f finding) bool { return f.lost&^f.now.written&w.records[f.subject].Unused == 0 })
 
 	switch keys := w.missingAssigned(s, group); {
 	case len(keys) > 0:
@@ -88,6 +89,8 @@ func (w *Watcher) whyProtect(s *state.State, group []finding, by culprits, enfor
 		return "restore the labels or the selectors in their source; to keep the new labels, write policies for them"
 	case len(by.opening) > 0:
 		return "remove that rule in its source, or narrow it to the learned calls"
+	case len(unused) > 0:
+		return "the missing policies are untried for " + namesOf(directory.WordsOf(s.View), unused) + " and could block calls, so write new ones"
 	case slices.ContainsFunc(group, needsPolicy) || !slices.ContainsFunc(group, isUntried):
 		return "restore the missing policies from their source, or write new ones"
 	case enforcesOthers:

@@ -5,10 +5,12 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/bulkhead-firewall/bulkhead/alert"
+	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/directory"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
@@ -121,13 +123,20 @@ func (w *Watcher) lostProviders(s *state.State, f finding) []string {
 		}
 	}
 
+	// An edit that has taken nothing does not count, if the causes tell that.
+	isEdited := func(p *policy.Policy, since time.Time) bool {
+		isOwn := func(e api.PolicyEdit) bool { return policy.Key(e.PolicyName) == p.Key() }
+		mayEdit := func(c cause) bool { return len(c.writes()) == 0 || slices.ContainsFunc(c.policies, isOwn) }
+		return s.Policies.ByRef[state.PolicyRefOf(p)].Applied.After(since) && (len(f.causes) == 0 || slices.ContainsFunc(f.causes, mayEdit))
+	}
+
 	var all, changed []string
 	for x := range f.lostBy {
 		r, _ := w.records[f.subject].asOf(x)
 		now, then := set.Applying(x), set.Applying(r.labeled(x))
 		isIntact := func(name string) bool {
 			p := applying[name]
-			return p != nil && !s.Policies.ByRef[state.PolicyRefOf(p)].Applied.After(r.Since) && slices.Contains(now, p) == slices.Contains(then, p)
+			return p != nil && !isEdited(p, r.Since) && slices.Contains(now, p) == slices.Contains(then, p)
 		}
 		all = ordered.Union(all, r.Policies)
 		changed = ordered.Union(changed, slices.DeleteFunc(slices.Clone(r.Policies), isIntact))

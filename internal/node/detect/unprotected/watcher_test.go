@@ -867,3 +867,15 @@ func TestPodGainsIPv6(t *testing.T) {
 	r.Index.Upsert(pod)
 	r.expect()
 }
+
+func TestAlertNamesOnlyThePolicyBehindTheLoss(t *testing.T) {
+	for _, spec := range []string{"", "podSelector: {}, isolate: false"} {
+		r := newClosedShop(t)
+		r.object("shop/web", "podSelector: {matchLabels: {app: web}}, policyTypes: [Egress]")
+		r.expect()
+		r.object("shop/web", "podSelector: {matchLabels: {app: web}}, policyTypes: [Egress], egress: [{ports: [{port: 80}]}]")
+		r.expect()
+		r.object("shop/closed", spec)
+		r.expect("that protection came from Policy shop/closed;")
+	}
+}
