@@ -37,6 +37,7 @@ var sameEvent = map[string]string{
 	"internal/firewall/dnsgate.tapRetention": "only their content relates a response to the node with its copy in a workload",
 	"internal/firewall/nodefilter.proxyWait": "a proxy's connection does not name the client for which it was opened",
 
+	"internal/model/declared.sameEnd":      "a remembered service has no record of its end, only an hourly one of its last workload",
 	"internal/model/past.spread":           "each node records and numbers a change by itself",
 	"internal/model/policyhistory.maxSkew": "commands and nodes have their own clocks, and a change does not record the versions of its objects",
 	"internal/model/resolve.Lingering":     "a packet does not tell whether it comes from a pod that has ended",
