@@ -74,6 +74,11 @@ func (p *player) acrossReplacement(verb, node string, happen func(t *turn)) {
 		})
 		return len(differing) == 0
 	})
+	if slices.Contains(differing, "alerts") { // their IDs do not tell what they are about
+		for _, a := range p.terminal.alerts() {
+			p.note("  # alert: %s", a.text)
+		}
+	}
 	p.checkLaw(13, func(k *checker) {
 		k.applied = true
 		for _, command := range differing {
