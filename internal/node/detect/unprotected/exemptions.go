@@ -124,10 +124,11 @@ func (w *Watcher) noteUnsettled(c change, sub subject, workloads []*identity.Wor
 		if isDecided(c.before, sub.Service) && !hasOwnMode(c.after, sub.Service) {
 			u.freed |= gained
 		}
-		deleted := deletedFor(c, workloads)
-		if without := withValues(c.before, deleted); len(deleted) > 0 && without != nil {
-			u.freed |= gained & protectionOf(without, sub, workloads...).active()
-			u.deleted = slices.AppendSeq(u.deleted, maps.Keys(deleted))
+		if deleted := deletedFor(c, workloads); len(deleted) > 0 {
+			if without := withValues(c.before, deleted); without != nil {
+				u.freed |= gained & protectionOf(without, sub, workloads...).active()
+				u.deleted = slices.AppendSeq(u.deleted, maps.Keys(deleted))
+			}
 		}
 		w.unsettled[sub] = u
 	}
